@@ -18,6 +18,8 @@ from dataclasses import dataclass, field, fields
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from .layout import UNIT_FILES
+
 DEFAULT_PREFIX = "/_coreos.com/fleet/"
 ETCD_WAITS = "/etc/apt/apt.conf.d/52flotilla-etcd-waits"
 """There while updates leave etcd alone. Its first line says why, its time since when."""
@@ -78,7 +80,7 @@ class Config:
     metadata: Mapping[str, str] = field(default_factory=dict)
     agent_ttl: float = 5.0
     partition_grace: float = 10.0
-    units_directory: str = "/run/fleet/units/"
+    units_directory: str = f"{UNIT_FILES}/"
     state_directory: str = "/run/fleet/agent/"
     systemd_user: bool = False
     token_limit: int = 100

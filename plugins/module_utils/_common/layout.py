@@ -21,6 +21,10 @@ BUNDLE_PYTHON = f"{BUNDLE}/bin/python3"
 BUNDLE_VERSION = f"{BUNDLES}/version"
 #: In a bundle: the version of each package, as JSON.
 BUNDLE_PACKAGES = f"{BUNDLE}/packages.json"
+#: In memory: what our programs on a machine share.
+RUNTIME = "/run/flotilla"
+#: Has the files of the units that fleet has given to a machine.
+UNIT_FILES = "/run/fleet/units"
 #: The PATH that systemd gives to services.
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 

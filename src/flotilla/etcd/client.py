@@ -173,7 +173,9 @@ class Etcd:
             # Limits of time are asyncio.timeout's here: aiohttp 3.8's own leave the task marked as cancelled, and the
             # next asyncio.timeout in it that ends, wherever that is, cancels it for good.
             no_limit = aiohttp.ClientTimeout(total=None)
-            self.cluster.session = aiohttp.ClientSession(connector=connector, timeout=no_limit)
+            self.cluster.session = aiohttp.ClientSession(
+                connector=connector, timeout=no_limit, cookie_jar=aiohttp.DummyCookieJar()
+            )
         return self.cluster.session
 
     # -- endpoints -----------------------------------------------------------------
@@ -475,7 +477,7 @@ class Etcd:
     # -- watches ---------------------------------------------------------------------
 
     async def watch(self, prefix: str, revision: int) -> AsyncGenerator[tuple[e.WatchEvent, ...], None]:
-        """Batches of changes below the prefix from ``revision`` on, in order.
+        """Batches of changes below the prefix from ``revision`` on (0: from now), in order. The first is empty.
 
         Ends with :class:`EtcdError` when the stream is lost: watch again from the revision after the last batch, or, on
         :class:`Compacted`, list again. The member ends the stream itself when it has no leader any more.
@@ -489,6 +491,7 @@ class Etcd:
                         raise e.Compacted(f"{self._endpoints[index]}: the watch starts before {compacted}")
                     if not (result.get("created") or result.get("events")):
                         continue
+                    revision = revision or int(result["header"]["revision"]) + 1
                     yield (batch := _events(self._endpoints[index], result))
                     revision = max(revision, batch[-1].revision + 1 if batch else 0)
                     if index and not self.cluster.first:

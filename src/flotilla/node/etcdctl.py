@@ -24,10 +24,10 @@ from typing import Any, NamedTuple
 from ..client.api import Endpoint
 from ..client.errors import CtlError, UsageError
 from ..client.wire import Connection, WireError
+from ..common.layout import UNIT_FILES
 
 PREFIX = "/_coreos.com/keys"
 SETTINGS = "/etc/fleet/fleet.conf"
-UNITS = "/run/fleet/units"
 REAL = ("/usr/local/bin/etcdctl", "/usr/bin/etcdctl.distrib")
 TIMEOUT = 5.0
 
@@ -320,7 +320,7 @@ COMMANDS: dict[str, Callable[[Keys, Call], None]] = {
 # -- which etcdctl is meant ----------------------------------------------------------
 
 
-def in_unit(cgroups: str, units: str = UNITS) -> bool:
+def in_unit(cgroups: str, units: str = UNIT_FILES) -> bool:
     """Whether a process with this /proc/self/cgroup belongs to a unit that fleet runs."""
     names = {part for line in cgroups.splitlines() for part in line.split("/")[1:]}
     return any(os.path.lexists(os.path.join(units, name)) for name in names if name.endswith(".service"))

@@ -11,12 +11,10 @@ from __future__ import annotations
 import contextlib
 import io
 import json
-import re
-import shutil
 import socket
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from ..client.errors import CtlError
@@ -25,31 +23,20 @@ from ..common import codec
 from ..common import machine_calls as calls
 from ..common.machine_requests import (
     Call,
-    ForeignContainer,
     Image,
-    Listener,
     MachineReport,
     MachineRequest,
     VolumeReport,
 )
 from ..common.volumes import UNRECORDED, is_folder
 from . import supervisor
+from .foreign_containers import describe_foreign
 from .images import images, pull
 from .programs import output, run
 from .storage import Storage
 
-#: Programs that proxies, backups and standby copies need, by the Debian packages that have them.
-PROGRAMS = {
-    "haproxy": "haproxy",
-    "lego": "lego",
-    "restic": "restic",
-    "btrfs-progs": "btrfs",
-    "keepalived": "keepalived",
-}
 #: The end of the name of a container whose application the cluster is taking over.
 REPLACED = ".replaced"
-#: Tables of nftables that are ours, or in which the supervisor can let its packets through.
-_OPEN_TABLES = re.compile(r"flotilla.*|netavark|docker-bridges|filter|nat|mangle|raw")
 
 
 @dataclass
@@ -73,57 +60,14 @@ class Context:
             self.errors.append(str(error))
 
 
-def _listeners(containers: Sequence[Mapping[str, Any]]) -> tuple[Listener, ...]:
-    by_port = {}
-    for columns in map(str.split, output("ss", "-Hltnp").splitlines()):
-        port, program = int(columns[3].rpartition(":")[2]), re.search('"([^"]*)"', " ".join(columns[5:]))
-        by_port[port] = Listener(port, program[1] if program else "")
-    for known in containers:
-        for inner, bindings in ((known.get("NetworkSettings") or {}).get("Ports") or {}).items():
-            ports = [int(one["HostPort"]) for one in bindings or () if inner.endswith("/tcp") and one["HostPort"]]
-            by_port |= {
-                port: Listener(port, container=known["Name"].lstrip("/")) for port in ports if known["State"]["Running"]
-            }
-    return tuple(by_port[port] for port in sorted(by_port))
-
-
-def _foreign(containers: Sequence[Mapping[str, Any]]) -> Iterator[ForeignContainer]:
-    for known in containers:
-        if not any(label.startswith("flotilla") for label in known["Config"].get("Labels") or ()):
-            mounts = known["Mounts"] if known["State"]["Running"] else []
-            written = sorted(mount["Name"] for mount in mounts if mount.get("RW") and mount.get("Name"))
-            labels = known["Config"].get("Labels") or {}
-            is_service = labels.get("com.docker.compose.oneoff") != "True"
-            yield ForeignContainer(
-                known["Name"].lstrip("/"),
-                tuple(written),
-                labels.get("com.docker.compose.project", ""),
-                labels.get("com.docker.compose.service", "") if is_service else "",
-                bool(known["State"]["Running"]),
-                {mount["Destination"]: mount.get("Name") or mount["Source"] for mount in known["Mounts"]},
-                labels.get("com.docker.compose.container-number", "1"),
-                known["Config"].get("Hostname", ""),
-            )
-
-
 def _inspect(ids: Sequence[str]) -> list[dict[str, Any]]:
     # it fails for a container that has gone since, and still lists the others
     return list(json.loads(run("docker", "inspect", "--type=container", *ids).stdout or "[]")) if ids else []
 
 
 def _list_resources(_context: Context, call: calls.ListResources) -> calls.Resources:
-    containers = _inspect(output("docker", "ps", "--all", "--quiet").split())
-    copies = {path.name for path in Path(UNRECORDED).glob("[!.]*")}
-    return calls.Resources(
-        missing_programs=tuple(package for package, program in PROGRAMS.items() if not shutil.which(program)),
-        volumes=(
-            *sorted({*output("docker", "volume", "ls", "--quiet").split()} - copies),
-            *(path for path in call.folders if not Storage(path).is_empty()),
-        ),
-        copies=tuple(sorted(copies)),
-        listeners=_listeners(containers),
-        containers=tuple(_foreign(containers)),
-    )
+    found = codec.decode(calls.Resources, supervisor.ask({"action": "resources"}, call.seconds / 2))
+    return replace(found, volumes=(*found.volumes, *(path for path in call.folders if not Storage(path).is_empty())))
 
 
 def _resolves(host: str) -> bool:
@@ -135,8 +79,7 @@ def _resolves(host: str) -> bool:
 
 def _blocks_containers(image: str) -> bool:
     """Whether a firewall of the host's own keeps containers from the resolver. Without one, none is started to try."""
-    tables = [line.split()[1:] for line in run("nft", "list", "tables").stdout.splitlines()]
-    if all(_OPEN_TABLES.fullmatch(name) and (family, name) != ("inet", "filter") for family, name in tables):
+    if not supervisor.ask({"action": "firewall"})["has_firewall"]:
         return False
     script = 'nc -w 3 "$(sed -n "s/^nameserver //p" /etc/resolv.conf)" 53 </dev/null || echo blocked'
     config = {"command": ["sh", "-c", script]}
@@ -203,7 +146,7 @@ def _remove_volume(context: Context, call: calls.RemoveVolume) -> None:
 def _find_foreign(names: Iterable[str]) -> list[str]:
     """Return the names that these containers have now, renamed or not, so that each call may be repeated."""
     both = (name.removesuffix(REPLACED) + suffix for name in names for suffix in ("", REPLACED))
-    return [one.name for one in _foreign(_inspect(sorted(set(both))))]
+    return [one.name for one in describe_foreign(_inspect(sorted(set(both))))]
 
 
 def _stop_containers(_context: Context, call: calls.StopContainers) -> None:

@@ -23,6 +23,7 @@ from ..client.errors import CtlError
 from ..client.session import Session, local_machine_id, tell
 from ..common.atomic_file import write_atomic
 from ..common.backups import BackupState
+from ..common.layout import RUNTIME, UNIT_FILES
 from ..common.sd_notify import notify
 from ..common.unit.name import expand
 from ..common.unit.records import FILES, SYSTEM_FOLDERS
@@ -32,9 +33,9 @@ from .restic import GOES_ON, OLD, REPLACED, RESTORED, Backup, Repository
 from .storage import inspect_volume
 from .subfolders import open_below
 
-UNITS = Path("/run/fleet/units")
+UNITS = Path(UNIT_FILES)
 RECORDS = Path("/var/lib/flotilla/volumes")
-STATE = Path("/run/flotilla")
+STATE = Path(RUNTIME)
 _SETTINGS = re.compile(rf"^Backup=({FILES}/\S+)$", re.MULTILINE)
 _ANONYMOUS = re.compile("[0-9a-f]{64} ?$")
 #: In place of a backup's id, with a time in ISO 8601 behind it or none: the newest backup until then.

@@ -20,6 +20,7 @@ from typing import Any
 from urllib.parse import quote, unquote
 
 from ..client.errors import CtlError
+from ..common.layout import RUNTIME
 from ..common.sd_notify import notify
 
 CACHE = "/var/cache/flotilla/restic"
@@ -64,7 +65,7 @@ shift
 cd "$root"
 exec "$@"
 """
-MOUNTS = "/run/flotilla/volumes"
+MOUNTS = f"{RUNTIME}/volumes"
 
 
 class ProgramError(CtlError):

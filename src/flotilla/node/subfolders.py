@@ -13,7 +13,9 @@ from __future__ import annotations
 import contextlib
 import os
 
-MOUNTS = "/run/flotilla/subfolders"
+from ..common.layout import RUNTIME
+
+MOUNTS = f"{RUNTIME}/subfolders"
 _FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
 
 

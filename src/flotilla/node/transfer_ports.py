@@ -10,8 +10,9 @@ import os
 from socket import AF_INET, SOCK_STREAM, socket
 
 from ..common import reserved_ports
+from ..common.layout import RUNTIME
 
-STATE = "/run/flotilla"
+STATE = RUNTIME
 REPLICA_PORTS = range(reserved_ports.REPLICA_PORTS[0], reserved_ports.REPLICA_PORTS[1] + 1)
 
 

@@ -28,6 +28,7 @@ from ..client.errors import CtlError, UsageError
 from ..client.session import Session
 from ..common import machine_requests as requests
 from ..common.atomic_file import write_atomic
+from ..common.layout import RUNTIME
 from ..common.machine_requests import COPY_SECONDS, VolumeReport, VolumeTask
 from ..common.volumes import is_folder, size_text
 from . import replica, required_volumes
@@ -35,7 +36,7 @@ from .programs import mesh_address, output, run
 from .storage import Marker, Storage, digest, exchange
 from .transfer_ports import next_replica_port
 
-STATE = Path("/run/flotilla/transfers")
+STATE = Path(f"{RUNTIME}/transfers")
 #: Bytes that a machine keeps free beside a copy.
 RESERVE = 256 << 20
 MEASURE_SECONDS = 20

@@ -13,35 +13,34 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
+from functools import lru_cache
 from pathlib import Path
 from weakref import WeakValueDictionary
 
 from ..common import codec
 from ..common.atomic_file import write_atomic
-from ..common.network import UNHEALTHY, NetworkService, NetworkSettings
-from ..fleetd.cluster.model import encode_record
+from ..common.network import JOINING, STARTING, STOPPING, UNHEALTHY, NetworkService, NetworkSettings
 from ..fleetd.host.docker_api import is_podman
 from ..spec.container import ContainerConfig, Mount
 from . import host
 from .engine import Engine, RefusalError
 from .inspection import LEASE_LABEL, SERVICE_LABEL, UNIT_LABEL, Inspection
-from .network import checks, leases, rules
+from .network import checks, leases, namespace, rules
 from .network.leases import Lease, Leases
 from .network.resolver import machine_settings
-from .network.system import run
 
 log = logging.getLogger(__name__)
 
 #: Seconds for which a start waits for an engine that does not answer.
 LISTING_SECONDS = 60.0
 RETRY = 0.5
-_IN_NAMESPACE = "ip -json link && echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet && exec nft --file -"
+#: Up to so many containers that start or stop at once are each reported without delay.
+FEW = 3
 
 
-def bridge_port(links: str, address: str) -> rules.BridgePort | None:
-    """Return the machine's end of a container's link, from what ``ip -json link`` prints in its namespace."""
-    outward = (link for link in json.loads(links) if "link_index" in link and link.get("link_type") == "ether")
-    return next((rules.BridgePort(link["link_index"], link["address"], address) for link in outward), None)
+@lru_cache(256)  # all are saved whenever one has changed
+def _encode_lease(lease: Lease) -> dict[str, object]:
+    return codec.encode(lease)
 
 
 def observe(lease: Lease, known: Inspection) -> Lease:
@@ -120,7 +119,7 @@ class Containers:
 
     def save(self) -> None:
         """Keep the leases and ports for the next start of this process. Raises OSError."""
-        write_atomic(self._file, encode_record(Leases(tuple(self.leases.values()))), 0o600)
+        write_atomic(self._file, json.dumps({"leases": [*map(_encode_lease, self.leases.values())]}), 0o600)
         write_atomic(self._ports_file, json.dumps([*self.ports.values()]), 0o600)
 
     def _set(self, lease: Lease) -> None:
@@ -162,23 +161,20 @@ class Containers:
             raise OSError("the container engine does not answer: see 'systemctl status docker'") from None
 
     async def attach(self) -> None:
-        """Find the bridge port of each container that starts, and give it the rules for 127.0.0.11, for ever.
-
-        The kernel is asked in its namespace: what it has at /sys is its own to choose.
-        """
+        """Find the bridge port of each container that starts, and give it the rules for 127.0.0.11, for ever."""
         text = rules.container_ruleset(self._settings.resolver)
         while True:
             lease = await self._started.get()
             if self._attached.get(lease.key) != lease.pid:
                 continue
             try:
-                links = await run("nsenter", f"--net=/proc/{lease.pid}/ns/net", "sh", "-c", _IN_NAMESPACE, text=text)
+                port = await namespace.set_up(f"/proc/{lease.pid}/ns/net", lease.key, text)
             except OSError as error:
                 if os.path.exists(f"/proc/{lease.pid}"):
                     log.warning("cannot set up the namespace of %s's container: %s", lease.unit or lease.service, error)
                     self._attached.pop(lease.key, None)  # for another try at its next event
                 continue
-            if self._attached.get(lease.key) == lease.pid and (port := bridge_port(links, lease.key)):
+            if self._attached.get(lease.key) == lease.pid and port:
                 self.ports[lease.key] = port
                 self._changed()
                 with suppress(OSError):  # the next start finds the port again, a moment later
@@ -314,6 +310,11 @@ class Containers:
             for lease in [one for one in self.leases.values() if one.pid and not is_alive(one.pid, one.container)]:
                 self._set(replace(lease, pid=0))
             self.wake(*list(self._changes))
+
+    @property
+    def is_calm(self) -> bool:
+        """Whether so few containers start or stop that there is no use in waiting for more news of them."""
+        return sum(one.state in (JOINING, STARTING, STOPPING) for one in self.leases.values()) <= FEW
 
     @property
     def unhealthy(self) -> tuple[str, ...]:

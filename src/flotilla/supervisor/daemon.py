@@ -3,14 +3,16 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """flotilla-supervisor.service: wires the parts together, and answers requests at its control socket.
 
-A request and its answer are one line of JSON each. ``action`` is ``report``, ``engine``, ``outdated``, ``create`` or
-``release``. To ``health`` there is a line at each change, for as long as it is read. Units use calls.py.
+A request and its answer are one line of JSON each. ``action`` is ``report``, ``engine``, ``outdated``, ``resources``,
+``firewall``, ``create`` or ``release``. To ``health`` there is a line at each change, for as long as it is read.
+Units use calls.py.
 """
 
 from __future__ import annotations
 
 import argparse
 import asyncio
+import gc
 import json
 import logging
 import os
@@ -19,7 +21,6 @@ import socket
 import sys
 import time
 from collections.abc import Awaitable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path
@@ -47,6 +48,7 @@ from ..fleetd.cluster.model import Target, Unit, decode_target, decode_unit
 from ..fleetd.host.supervisor_client import HEARTBEAT
 from ..spec.container import ContainerConfig
 from ..spec.replica import OneOff
+from . import resources
 from .containers import Containers
 from .engine import Engine
 from .factory import Factory
@@ -57,7 +59,7 @@ from .network.gateway_unit import GatewayUnit
 from .network.registry import Registry
 from .network.resolver import Resolver
 from .network.rules import BridgePort
-from .network.system import Job
+from .network.system import Job, ThreadPerCall
 from .network.view import View
 from .replicas import Replicas
 from .vitals import Vitals
@@ -340,7 +342,7 @@ class Supervisor:
     async def join(self, service: str, unit: str, mode: str, key: str = "") -> ContainerConfig:
         known = self.view().services.get(service) or NetworkService(service, 0)
         config = self._containers.join(known, unit, mode, self._own.subnet, key)
-        if error := await self._rules.done() or self._prepare.error:
+        if error := await self._rules.done(self._containers.is_calm) or self._prepare.error:
             raise OSError(f"this machine {error}")
         if known.etcd and (error := await self._gateway.done()):
             raise OSError(f"this machine {error}")
@@ -363,7 +365,8 @@ class Supervisor:
         )
 
     async def _tell_others(self) -> None:
-        await _within(ETCD_SECONDS, self._rules.done(), self._publish.done())
+        is_urgent = self._containers.is_calm
+        await _within(ETCD_SECONDS, self._rules.done(is_urgent), self._publish.done(is_urgent))
 
     async def leave(self, container: str) -> None:
         lease = self._containers.set_leaving(container)
@@ -406,7 +409,9 @@ class Supervisor:
         except e.EtcdError as error:
             errors.append(f"cannot read the network from etcd: {error}")
         await self._register.done()
-        await asyncio.gather(self._tunnel.done(), self._bridge.done(), self._certificates.done(), self._rules.done())
+        await asyncio.gather(
+            self._tunnel.done(), self._bridge.done(), self._certificates.done(), self._rules.done(is_urgent=True)
+        )
         await self._routes.done()
         view = self.view()
         present = {machine: peer for machine, peer in self._others().items() if machine in view.present}
@@ -427,6 +432,10 @@ class Supervisor:
         action = request["action"]
         if action == "report":
             return codec.encode(await self.report())
+        if action == "resources":
+            return codec.encode(await resources.list_resources(self._engine))
+        if action == "firewall":
+            return {"has_firewall": await kernel.has_foreign_firewall()}
         if action == "create":
             return {"container": await self._factory.create_one_off(codec.decode(OneOff, request["one_off"]))}
         if action == "outdated":
@@ -465,8 +474,7 @@ class Supervisor:
     async def run(self, sockets: Sequence[socket.socket]) -> None:
         """Work until SIGTERM. Containers, tunnels, rules and the proxy stay as they are then."""
         stop = asyncio.Event()
-        # a file server that hangs keeps a thread for each start that has asked it, and other replicas need some too
-        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(max_workers=1024))
+        asyncio.get_running_loop().set_default_executor(ThreadPerCall())
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
         for path in (LASTING / "peers.json", RUNTIME / "records.json"):
             self._registry.restore(path)
@@ -520,6 +528,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="supervisor", description="The supervisor of a machine.")
     parser.add_argument("--remove", action="store_true", help="remove the containers, links and rules that it has made")
     options = parser.parse_args(argv)
+    gc.collect()
+    gc.freeze()  # what is imported stays: looking through it at each collection is a waste
     logging.basicConfig(level=logging.INFO, format="%(levelname)s: %(message)s", stream=sys.stderr)
     try:
         settings = codec.decode(NetworkSettings, json.loads(Path(SETTINGS_FILE).read_bytes()))

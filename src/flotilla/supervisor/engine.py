@@ -9,7 +9,7 @@ import asyncio
 import json
 import os
 import socket
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Any
 from urllib.parse import quote
@@ -83,7 +83,10 @@ class Engine:
     def __init__(self) -> None:
         # a timeout of aiohttp 3.8, which Debian 12 has, leaves the task marked as cancelled
         no_limit = aiohttp.ClientTimeout(total=None)
-        self._session = aiohttp.ClientSession(connector=aiohttp.UnixConnector(SOCKET, limit=0), timeout=no_limit)
+        connector = aiohttp.UnixConnector(SOCKET, limit=0)
+        self._session = aiohttp.ClientSession(
+            connector=connector, timeout=no_limit, cookie_jar=aiohttp.DummyCookieJar()
+        )
 
     async def close(self) -> None:
         await self._session.close()
@@ -214,6 +217,22 @@ class Engine:
         """Return the ids of all containers that have joined the network, running or not."""
         found = await self._ask("GET", "/containers/json", all="1", filters=json.dumps({"label": [LEASE_LABEL]}))
         return [_pick(one, "Id") for one in found or ()]
+
+    async def describe_containers(self, is_wanted: Callable[[Json], bool]) -> list[Json]:
+        """Return the inspections of containers, whoever has made them; ``is_wanted`` gets each entry of their list."""
+        if not isinstance(listed := await self._ask("GET", "/containers/json", all="1"), list):
+            raise OSError("the container engine does not list its containers")
+        found = []
+        for one in filter(is_wanted, listed):
+            with suppress(RefusalError):  # one that a power cut has damaged must not hide all others
+                found.append(await self._ask("GET", f"/containers/{_pick(one, 'Id')}/json"))
+        return list(filter(None, found))
+
+    async def list_volumes(self) -> list[str]:
+        """Return the names of all volumes."""
+        if not isinstance(listed := await self._ask("GET", "/volumes"), dict) or "Volumes" not in listed:
+            raise OSError("the container engine does not list its volumes")
+        return [_pick(one, "Name") for one in listed["Volumes"] or ()]
 
     async def events(self) -> AsyncIterator[str]:
         """Yield "" once events flow, and then the id of each container that has changed."""

@@ -8,10 +8,11 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from ..common.layout import RUNTIME
 from .network.system import run
 
 #: In memory: what the supervisor shares with the units of replicas, and keeps for its next start.
-STATE = Path("/run/flotilla")
+STATE = Path(RUNTIME)
 PROCESSES = Path("/proc")
 ROOT = "/proc/1/root"
 

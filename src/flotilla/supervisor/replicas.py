@@ -15,6 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from .. import etcd as e
+from ..common.layout import UNIT_FILES
 from ..common.unit.records import FILES
 from ..fleetd.cluster.model import INACTIVE, Target, Unit
 from . import calls, files, host
@@ -22,7 +23,7 @@ from .factory import Factory
 from .replica import Replica
 
 log = logging.getLogger(__name__)
-UNITS = Path("/run/fleet/units")
+UNITS = Path(UNIT_FILES)
 #: Seconds between two looks for what no event tells of: a unit that was stopped here has been placed elsewhere.
 SWEEP_SECONDS = 10.0
 #: Seconds for which a global unit may be off a running machine, as during a drain, and keep its container.

@@ -13,7 +13,7 @@ import socket
 from dataclasses import replace
 from typing import Any
 
-from ..common.layout import installed
+from ..common.layout import RUNTIME, installed
 from ..common.unit.name import expand, instance_of
 from ..fleetd.host.docker_api import is_podman
 from ..spec.container import ContainerConfig, Mount, map_texts
@@ -28,7 +28,7 @@ DAEMON_SETTINGS, CLIENT_SETTINGS = "/etc/docker/daemon.json", "/root/.docker/con
 # would silence all others.
 UNLIMITED = "/run/systemd/units/log-rate-limit-burst:docker.service"
 SELINUX = "/sys/fs/selinux/enforce"
-_OURS = ("/run/flotilla/", "/run/flotilla-network/", "/run/fleet/files/")
+_OURS = (f"{RUNTIME}/", "/run/flotilla-network/", "/run/fleet/files/")
 
 
 def _read_text(path: str, key: str) -> str:

@@ -9,6 +9,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
+from weakref import WeakValueDictionary
 
 from ... import etcd as e
 from ...common.atomic_file import write_atomic
@@ -30,6 +31,7 @@ class UnitFiles:
         self.reload = reload
         texts = {path.name: path.read_text("utf-8", "replace") for path in units.glob("*") if path.is_file()}
         self._named = {name: references(text) for name, text in texts.items()}
+        self._reading: WeakValueDictionary[frozenset[str], asyncio.Lock] = WeakValueDictionary()
         self._follows = asyncio.Event()
         """Set while a unit names files whose content may change."""
         self._see()
@@ -43,7 +45,8 @@ class UnitFiles:
     async def provide(self, unit: str, text: str) -> None:
         """Have the files there that the unit's text names, beside those that it has. Raises :class:`FileError`."""
         names = references(text)
-        self._write(await self.store.read(name for name in names if not (self.directory / name).is_file()))
+        async with self._reading.setdefault(names, asyncio.Lock()):  # one read serves all replicas of a service
+            self._write(await self.store.read(name for name in names if not (self.directory / name).is_file()))
         for name in names:
             if name.endswith("/"):
                 self._make(self.directory / name)

@@ -347,18 +347,27 @@ def decode_record(kind: type[T], key: str, text: bytes | str) -> T:
 
 
 @lru_cache(8192)
+def _find_cache(_kind: Any, _key: str) -> dict[bytes, Any]:
+    """Return where a key's latest record is kept, by its text. Earlier ones would fill the memory."""
+    return {}
+
+
 def _readable(kind: Any, key: str, text: bytes) -> Any:
+    if text in (cache := _find_cache(kind, key)):
+        return cache[text]
     try:
-        return decode_record(kind, key, text)
+        record = decode_record(kind, key, text)
     except RecordError as exc:
         log.warning("%s: it is left out", exc)
-        return None
+        record = None
+    cache.clear()
+    cache[text] = record
+    return record
 
 
 def decode_all(kind: type[T], prefix: str, kvs: Iterable[KV]) -> dict[str, T]:
     """Return the records below a prefix by the rest of their keys. A damaged one is logged and left out."""
-    read: Any = _readable
-    found = {kv.key.removeprefix(prefix): read(kind, kv.key, kv.value) for kv in kvs if kv.key.startswith(prefix)}
+    found = {kv.key.removeprefix(prefix): _readable(kind, kv.key, kv.value) for kv in kvs if kv.key.startswith(prefix)}
     return {name: record for name, record in found.items() if record is not None}
 
 

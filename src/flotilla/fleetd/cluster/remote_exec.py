@@ -30,7 +30,9 @@ from ...common.layout import installed
 from ...common.machine_calls import (
     CheckBackups,
     InspectImages,
+    ListResources,
     ListUnhealthyUnits,
+    ProbeFirewall,
     ReportNetwork,
     decode_report,
     decode_request,
@@ -49,6 +51,7 @@ from .keys import Keys
 from .presence import Lease
 
 log = logging.getLogger(__name__)
+Batches = AsyncIterator[tuple[e.WatchEvent, ...]]
 
 OUTPUTS = (
     *("short", "short-iso", "short-precise", "short-monotonic", "short-unix"),
@@ -185,6 +188,11 @@ async def _answer_in_fleetd(request: MachineRequest) -> MachineReport | None:
             if health := await supervisor_client.read_health():
                 return MachineReport().with_result(ListUnhealthyUnits, health.unhealthy)
             return MachineReport(errors=(supervisor_client.SILENT,))
+        case [ListResources(())] if resources := await supervisor_client.list_resources():
+            return MachineReport().with_result(ListResources, resources)
+        case [ListResources(()), ProbeFirewall()] if not await supervisor_client.may_have_firewall():
+            report = await _answer_in_fleetd(MachineRequest.of(ListResources()))
+            return report and report.with_result(ProbeFirewall, False)
         case [InspectImages(names)] if (images := await docker_api.inspect_images(names)) is not None:
             return MachineReport().with_result(InspectImages, images)
     return None
@@ -381,11 +389,14 @@ async def execute(client: e.Etcd, keys: Keys, machine_id: str, request: Request)
     keeper = asyncio.create_task(lease.keep())
     try:
         record = json.dumps({**asdict(request), "lease": str(lease.id)}, sort_keys=True)
-        asked = await client.txn([], [e.op_put(keys.request(machine_id, number), record, lease.id)])
-        async for answer in _answers(client, keys.answer(machine_id, number), asked.revision, machine_id):
-            yield answer
-            if answer.code is not None:
-                break
+        # The watch comes first: etcd serves one that begins in the past only every 100 ms.
+        async with aclosing(client.watch(keys.answer(machine_id, number), 0)) as batches:
+            await _await_batch(batches, "etcd")
+            await client.txn([], [e.op_put(keys.request(machine_id, number), record, lease.id)])
+            async for answer in _read_answers(batches, machine_id):
+                yield answer
+                if answer.code is not None:
+                    break
     finally:
         await cancel_and_wait(keeper)
         # the lease expires by itself
@@ -418,15 +429,18 @@ async def ask_this_machine(wanted: MachineRequest) -> MachineReport:
     return await ask_machine(run_here, "", wanted)
 
 
-async def _answers(client: e.Etcd, prefix: str, revision: int, machine_id: str) -> AsyncIterator[Answer]:
-    batches = client.watch(prefix, revision)
+async def _await_batch(batches: Batches, sender: str) -> tuple[e.WatchEvent, ...]:
+    try:
+        async with asyncio.timeout(FIRST_ANSWER_SECONDS):
+            return await anext(batches)
+    except TimeoutError:
+        raise e.Unreachable(f"{sender} did not answer in {FIRST_ANSWER_SECONDS:.0f} s") from None
+
+
+async def _read_answers(batches: Batches, machine_id: str) -> AsyncIterator[Answer]:
     first = True
     while True:
-        try:
-            async with asyncio.timeout(FIRST_ANSWER_SECONDS if first else None):
-                batch = await anext(batches)
-        except TimeoutError:
-            raise e.Unreachable(f"machine {machine_id} did not answer in {FIRST_ANSWER_SECONDS:.0f} s") from None
+        batch = await (_await_batch(batches, f"machine {machine_id}") if first else anext(batches))
         for change in batch:
             if change.kv is None:
                 continue

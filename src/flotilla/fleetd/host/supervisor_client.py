@@ -13,10 +13,12 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing, suppress
 
 from ...common import codec
+from ...common.layout import RUNTIME
+from ...common.machine_calls import Resources
 from ...common.network import CONTROL_SOCKET, NetworkReport
 from ...common.unit.faults import NETWORK, Health
 
-SECONDS, RELEASE_SECONDS = 30.0, 10.0
+SECONDS, RELEASE_SECONDS, QUICK_SECONDS = 30.0, 10.0, 3.0
 #: Seconds after which the service repeats the machine's health, and after which its silence is a fault.
 HEARTBEAT, SILENCE = 10.0, 45.0
 SILENT = "has a supervisor that does not answer: see 'journalctl -u flotilla-supervisor'"
@@ -32,11 +34,40 @@ async def _send(path: str, **request: str) -> AsyncIterator[asyncio.StreamReader
         yield reader
 
 
+async def _read_answer(reader: asyncio.StreamReader) -> dict[str, object]:
+    """Return the next answer. Raises ValueError for a refusal, which would be decoded as a report of nothing wrong."""
+    answer = json.loads(await reader.readline())
+    if not isinstance(answer, dict) or "error" in answer:
+        raise ValueError(f"the supervisor answers {answer}")
+    return answer
+
+
+async def _ask_quickly(action: str) -> dict[str, object]:
+    async with asyncio.timeout(QUICK_SECONDS), _send(CONTROL_SOCKET, action=action) as reader:
+        return await _read_answer(reader)
+
+
+async def list_resources() -> Resources | None:
+    """Return the machine's resources, without folders; None if the supervisor does not tell them at once."""
+    try:
+        return codec.decode(Resources, await _ask_quickly("resources"))
+    except (OSError, ValueError):  # "node machine-request" waits for it, and tells the reason
+        return None
+
+
+async def may_have_firewall() -> bool:
+    """Return False if the host is known to have no firewall of its own."""
+    try:
+        return (await _ask_quickly("firewall")).get("has_firewall") is not False
+    except (OSError, ValueError):  # "node machine-request" waits for it, and tells the reason
+        return True
+
+
 async def report(path: str = CONTROL_SOCKET) -> NetworkReport:
     """Return the report once the service has applied what etcd holds now; if it does not answer, that is its error."""
     try:
         async with asyncio.timeout(SECONDS), _send(path, action="report") as reader:
-            return codec.decode(NetworkReport, json.loads(await reader.readline()))
+            return codec.decode(NetworkReport, await _read_answer(reader))
     except (OSError, ValueError) as error:
         why = getattr(error, "strerror", None) or "no answer"
         hint = "see 'journalctl -u flotilla-supervisor' there, or run site.yml"
@@ -55,8 +86,7 @@ async def read_health() -> Health | None:
                 # it restarts
                 with suppress(OSError, ValueError):
                     async with _send(CONTROL_SOCKET, action="health") as reader:
-                        # exact, or {"error": ...} would be read as a machine without unhealthy units
-                        return codec.decode(Health, json.loads(await reader.readline()), is_exact=True)
+                        return codec.decode(Health, await _read_answer(reader))
                 await asyncio.sleep(0.2)
     return None
 
@@ -70,7 +100,7 @@ async def follow_health(tell: Callable[[Health], None], path: str = CONTROL_SOCK
             async with _send(path, action="health") as reader:
                 while True:
                     async with asyncio.timeout(SILENCE):
-                        health = codec.decode(Health, json.loads(await reader.readline()))
+                        health = codec.decode(Health, await _read_answer(reader))
                     heard = time.monotonic()
                     tell(health)
         if not os.path.exists(path):  # noqa: ASYNC240 (in memory)
@@ -83,7 +113,7 @@ async def follow_health(tell: Callable[[Health], None], path: str = CONTROL_SOCK
 
 async def release(unit: str) -> None:
     """Have the container removed that was kept for a unit which is no longer installed, if the unit has left."""
-    if os.path.exists(f"/run/flotilla/replicas/{unit}"):  # noqa: ASYNC240 (in memory)
+    if os.path.exists(f"{RUNTIME}/replicas/{unit}"):  # noqa: ASYNC240 (in memory)
         with suppress(OSError):  # the supervisor finds it by itself, a little later
             async with asyncio.timeout(RELEASE_SECONDS), _send(CONTROL_SOCKET, action="release", unit=unit) as reader:
                 await reader.readline()

@@ -61,6 +61,7 @@ log = logging.getLogger(__name__)
 NEW_REPLICA_FAILURES = 5
 GATHER = 0.02  # seconds in which changes that come together are judged together
 PROGRESS_SECONDS = 0.25  # least time between two writes of progress
+UNIT_SECONDS = 0.01  # least time between two judgements, for each unit that is waited for
 WRITE_UNITS = 32  # in one transaction
 LOG_SECONDS = 5.0
 LOG_LINE_MAX = 500
@@ -358,7 +359,8 @@ class Phase:
             if failure or not wait.pending:
                 return failure
             await self._pause(wake_at, revision)
-            await asyncio.sleep(3 * spent)  # however large the release is, the engine keeps most of the processor
+            # however large the release is, the engine and the containers that start keep most of the processor
+            await asyncio.sleep(max(3 * spent, begun + min(len(wait.pending) * UNIT_SECONDS, 1.0) - time.monotonic()))
 
     def _progress(self, release: Release, wait: StepWait, done: Collection[str]) -> tuple[ServiceProgress, ...]:
         image, pending = self._engine.image, {action.name for action in wait.pending}

@@ -55,7 +55,6 @@ def is_peer(peer: Peer, settings: NetworkSettings) -> bool:
     ) or _left_out(str(peer))
 
 
-@lru_cache(8192)
 def endpoints(found: tuple[Endpoint, ...], peer: Peer) -> tuple[Endpoint, ...]:
     """Return those of a machine's endpoints that are in its subnet or at its own address."""
     return tuple(

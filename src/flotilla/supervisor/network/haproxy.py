@@ -57,6 +57,8 @@ _ACCESS_LOG = (
 _HEAD = (
     "global",
     "log stdout format raw local0 notice",
+    # Nothing uses HAProxy's own HTTP client, for which each start and each check would read all CAs of the system.
+    "httpclient.ssl.verify none",
     "user haproxy",
     "group haproxy",
     # a reload hands the listening sockets over

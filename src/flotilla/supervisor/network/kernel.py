@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import socket
 import struct
 from collections.abc import Callable, Iterator, Sequence
@@ -19,6 +20,8 @@ from .view import View
 
 _NETLINK_NETFILTER, _NFTABLES_GROUP, _LINK_GROUP = 12, 1 << 6, 1
 _DELETE_TABLE, _DELETE_RULE, _DELETE_LINK = 0x0A02, 0x0A08, 17
+#: Tables of nftables that are ours, or in which the supervisor can let its packets through.
+_OPEN_TABLES = re.compile(r"flotilla.*|netavark|docker-bridges|filter|nat|mangle|raw")
 _SYSCTLS = ("net/ipv4/ip_forward", "net/bridge/bridge-nf-call-iptables")
 
 
@@ -88,12 +91,13 @@ async def _let_through(permit: Permit) -> None:
         await run(*iptables, *words)
 
 
-def _messages(data: bytes) -> Iterator[tuple[int, bytes]]:
+def split_messages(data: bytes) -> Iterator[tuple[int, bytes]]:
     """Yield type and content of each netlink message in a datagram."""
-    while len(data) >= 16:
-        length, kind = struct.unpack_from("=IH", data)
-        yield kind, data[16:length]
-        data = data[max(16, (length + 3) & ~3) :]
+    at = 0
+    while len(data) >= at + 16:
+        length, kind = struct.unpack_from("=IH", data, at)
+        yield kind, data[at + 16 : at + length]
+        at += max(16, (length + 3) & ~3)
 
 
 def is_damage(data: bytes) -> bool:
@@ -101,12 +105,18 @@ def is_damage(data: bytes) -> bool:
     return any(
         (kind == _DELETE_TABLE) or (kind == _DELETE_LINK and MESH.encode() in body) or
         (kind == _DELETE_RULE and (b"filter\0" in body or b"raw\0" in body) and b"flotilla" in body)
-        for kind, body in _messages(data)
+        for kind, body in split_messages(data)
     )  # fmt: skip
 
 
 async def _has_rules() -> bool:
     return await succeeds("nft", "list", "chain", "inet", rules.TABLE, "refuse")
+
+
+async def has_foreign_firewall() -> bool:
+    """Whether the host has a table of nftables that may drop the network's packets. Raises OSError."""
+    tables = [line.split()[1:] for line in (await run("nft", "list", "tables")).splitlines()]
+    return not all(_OPEN_TABLES.fullmatch(name) and (family, name) != ("inet", "filter") for family, name in tables)
 
 
 async def watch(damaged: Callable[[], None]) -> None:
@@ -132,14 +142,14 @@ class Kernel:
 
     def __init__(self, settings: NetworkSettings) -> None:
         self._settings = settings
-        self._loaded = ""
+        self._loaded: Sequence[rules.Table] = ()
         self._translations: dict[str, list[str]] = {}
         self._running: dict[str, str] = {}
         """The service of each address that has got connections for it, and may still have some."""
 
     def forget(self) -> None:
-        """Have the next :meth:`load` load the rules, changed or not."""
-        self._loaded = ""
+        """Have the next :meth:`load` load all rules, changed or not."""
+        self._loaded = ()
 
     async def prepare(self) -> None:
         """Have packets forwarded, and let through iptables. Raises OSError."""
@@ -152,16 +162,29 @@ class Kernel:
             await _let_through(permit)
 
     async def load(self, view: View, ports: Sequence[rules.BridgePort]) -> bool:
-        """Load the rules unless they are loaded; returns whether it did. Raises OSError."""
-        if (text := rules.ruleset(view, ports)) == self._loaded:
+        """Load what has changed of the rules; returns whether anything has. Raises OSError."""
+        # noted before the call, so that damage during it is not forgotten
+        before, self._loaded = self._loaded, rules.build_tables(view, ports)
+        if not (text := rules.render(self._loaded, before)):
             return False
-        self._loaded = text  # before the call, so that damage during it is not forgotten
         try:
             await run("nft", "--file", "-", text=text)
-        except BaseException:
+        except BaseException as error:
             self.forget()
-            raise
+            if not before or not isinstance(error, CommandError):
+                raise
+            await self.load(view, ports)  # somebody else has changed the tables
         return True
+
+    async def _find_connected(self, replicas: set[str]) -> set[str]:
+        """Return those of these addresses that may have connections for a service."""
+        if len(replicas) < 2:  # a listing costs as much as a deletion
+            return replicas
+        try:
+            listed = await run("conntrack", "-L", "-d", self._settings.service_range)
+        except CommandError:
+            return replicas
+        return {address for address in replicas if f"src={address} " in listed}
 
     async def drop_stale_connections(self, view: View) -> None:
         """A connection keeps the replica that its first packet got. Raises OSError.
@@ -176,7 +199,7 @@ class Kernel:
         numbers = {self._settings.service_address(one.number): name for name, one in view.services.items()}
         self._running = {address: service for address, service in self._running.items() if address not in gone}
         self._running |= {one: numbers[address] for address, some in self._translations.items() for one in some}
-        for address in sorted(left | gone):
+        for address in sorted(await self._find_connected(left | gone)):
             for kind in [()] if address in gone else [("-p", "udp"), ("-p", "tcp", "--state", "SYN_SENT")]:
                 # it fails when there is no such connection
                 await succeeds("conntrack", "-D", *kind, "-d", self._settings.service_range, "--reply-src", address)

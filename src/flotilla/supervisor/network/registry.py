@@ -32,6 +32,7 @@ from . import checks
 from .view import View
 
 log = logging.getLogger(__name__)
+_encode = lru_cache(4)(encode_record)  # the machine's own records are compared with etcd's at each change
 
 
 def connect(config: Config) -> e.Etcd:
@@ -131,9 +132,12 @@ class Registry:
         present = frozenset(keys.split(kv.key)[1] for kv in self._below(keys.all("presence")))
         peers = self.peers(view.settings)
         applications = checks.applications(decode_all(ApplicationNetwork, keys.network(), kvs))
+        known = set(map(keys.endpoints, view.endpoints))
         endpoints = {
             machine: checks.endpoints(one.endpoints, peers[machine])
-            for machine, one in decode_all(Endpoints, keys.endpoints(), kvs).items()
+            for machine, one in decode_all(
+                Endpoints, keys.endpoints(), (kv for kv in kvs if kv.key not in known)
+            ).items()
             if machine in peers
         }
         announced = (services.decode(keys, kv) for kv in self._below(keys.all("announce")))
@@ -229,15 +233,15 @@ class Registry:
 
     # this machine's own records
 
-    async def _write(self, key: str, record: object, guards: Iterable[e.Json] = ()) -> bool:
+    async def _write(self, key: str, record: Peer | Endpoints, guards: Iterable[e.Json] = ()) -> bool:
         try:
-            return (await self.etcd().txn(list(guards), [e.op_put(key, encode_record(record))])).succeeded
+            return (await self.etcd().txn(list(guards), [e.op_put(key, _encode(record))])).succeeded
         except e.EtcdError:
             self._failed.set()  # the watches may live on with a certificate or password that is no longer valid
             raise
 
-    def _holds(self, key: str, record: object) -> bool:
-        return key in self._kvs and self._kvs[key].value == encode_record(record).encode()
+    def _holds(self, key: str, record: Peer | Endpoints) -> bool:
+        return key in self._kvs and self._kvs[key].value == _encode(record).encode()
 
     async def publish(self, endpoints: Endpoints) -> bool:
         """Store this machine's endpoints, unless etcd has them; returns whether it did. Raises EtcdError."""

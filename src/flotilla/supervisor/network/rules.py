@@ -8,7 +8,7 @@ Each machine judges the connections that its own containers open. What comes thr
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from typing import NamedTuple
 
 from ...common.network import BRIDGE, ETCD_GATEWAY_PORT, MESH, RESOLVER_PORT
@@ -29,6 +29,32 @@ _PLAIN_FRAMES = (
     "arp htype 1 arp ptype ip arp hlen 6 arp plen 4 return",
     "ether type arp drop",
 )
+# Containers of all applications share the bridge, so none may send with another one's addresses.
+_PORTS = (
+    "iif @interfaces jump plain_frames",
+    "iif . ether saddr . ip saddr @owners accept",
+    "iif . ether saddr . arp saddr ip @owners iif . arp saddr ether . arp saddr ip @owners accept",
+    "iif @interfaces drop",
+    # from a container that has just started, and is not among the ports yet
+    "ether saddr @macs drop",
+    "ip saddr @addresses drop",
+    "arp saddr ip @addresses drop",
+)
+# These judge frames by their receiver, as a sender that has just started is not among the ports yet. The rules see all
+# bridges of the machine, and not every kernel can tell them which one a frame is on.
+_BETWEEN_PORTS = (
+    "oif != @interfaces accept",
+    "jump plain_frames",
+    "ip saddr != @senders drop",
+    "arp saddr ip != @senders drop",
+)
+_SET_TYPES = {
+    "interfaces": "iface_index",
+    "owners": "iface_index . ether_addr . ipv4_addr",
+    "macs": "ether_addr",
+    "addresses": "ipv4_addr",
+    "senders": "ipv4_addr",
+}
 # The translations come before the engine's, of which a connection gets only the first.
 _HOOKS = {
     "prerouting": "type nat hook prerouting priority -110;",
@@ -54,14 +80,46 @@ def _set(elements: Iterable[object]) -> str:
     return f"{{ {', '.join(sorted({str(one) for one in elements}))} }}"
 
 
-def _table(family: str, chains: Mapping[str, Iterable[str]]) -> str:
-    """Return commands that replace all rules in one transaction. The chains stay, so that no packet is dropped."""
-    heads = "".join(f" chain {name} {{ {_HOOKS.get(name, '')} }}\n" for name in chains)
-    bodies = "".join(
-        f" chain {name} {{\n" + "".join(f"  {rule}\n" for rule in rules) + " }\n" for name, rules in chains.items()
-    )
-    table = f"table {family} {TABLE}"
-    return f"{table} {{\n{heads}}}\nflush {table}\n{table} {{\n{bodies}}}\n"
+class Table(NamedTuple):
+    """Our table of one family: the rules of its chains and the elements of its named sets, by name."""
+
+    family: str
+    chains: Mapping[str, Sequence[str]]
+    sets: Mapping[str, Set[str]]
+
+
+def _render_reset(table: Table) -> Iterator[str]:
+    """Yield commands that leave a table's chains and sets empty. The chains stay, so that no packet is dropped."""
+    place = f"{table.family} {TABLE}"
+    yield f"table {place} {{"
+    yield from (f" set {name} {{ type {_SET_TYPES[name]}; }}" for name in table.sets)
+    yield from (f" chain {name} {{ {_HOOKS.get(name, '')} }}" for name in table.chains)
+    yield f"}}\nflush table {place}"
+    yield from (f"flush set {place} {name}" for name in table.sets)
+
+
+def _render_changes(table: Table, old: Table) -> Iterator[str]:
+    place = f"{table.family} {TABLE}"
+    for name, elements in table.sets.items():
+        had = old.sets.get(name, frozenset())
+        changes = {"delete": had - elements, "add": elements - had}
+        yield from (f"{verb} element {place} {name} {_set(some)}" for verb, some in changes.items() if some)
+    for name, rules in table.chains.items():
+        if rules != old.chains.get(name):
+            if name in old.chains:
+                yield f"flush chain {place} {name}"
+            yield from (f"add rule {place} {name} {rule}" for rule in rules)
+
+
+def render(tables: Sequence[Table], loaded: Sequence[Table] = ()) -> str:
+    """Return the input of ``nft --file`` that gives the kernel these tables in one transaction; "" if it has them.
+
+    :param loaded: what the kernel has, so that only differences are written; without it all is replaced
+    """
+    lines = [] if loaded else [line for table in tables for line in _render_reset(table)]
+    for table, old in zip(tables, loaded or [Table(one.family, {}, {}) for one in tables], strict=True):
+        lines += _render_changes(table, old)
+    return "".join(f"{line}\n" for line in lines)
 
 
 def translations(view: View) -> dict[str, list[str]]:
@@ -84,8 +142,9 @@ def _services(view: View) -> Iterator[str]:
 def _permissions(view: View) -> Iterator[str]:
     """One rule for all local containers that may reach the same services."""
     sources: dict[tuple[str, ...], list[str]] = {}
+    reachable = {name: tuple(sorted(view.reachable(name))) for name in {one.service for one in view.local.values()}}
     for address, endpoint in view.local.items():
-        sources.setdefault(tuple(sorted(view.reachable(endpoint.service))), []).append(address)
+        sources.setdefault(reachable[endpoint.service], []).append(address)
     for services, addresses in sorted(sources.items()):
         found = (one.address for service in services for one in view.containers(service))
         if targets := [address for address in found if view.is_container(address) or address in view.gateways]:
@@ -184,35 +243,20 @@ def _queries(view: View) -> Iterator[str]:
         yield f"ip saddr {address} limit rate over {queries.RATE}/second burst {queries.BURST} packets drop"
 
 
-def _ports(ports: Sequence[BridgePort]) -> Iterator[str]:
-    """Containers of all applications share the bridge, so none may send with another one's addresses."""
-    if not ports:
-        return
-    own = _set(f"{port.interface} . {port.mac} . {port.address}" for port in ports)
-    yield f"iif {_set(port.interface for port in ports)} jump plain_frames"
-    yield f"iif . ether saddr . ip saddr {own} accept"
-    yield f"iif . ether saddr . arp saddr ip {own} iif . arp saddr ether . arp saddr ip {own} accept"
-    yield f"iif {_set(port.interface for port in ports)} drop"
-    # from a container that has just started, and is not among the ports yet
-    yield f"ether saddr {_set(port.mac for port in ports)} drop"
-    yield from (f"{field} {_set(port.address for port in ports)} drop" for field in ("ip saddr", "arp saddr ip"))
+def _build_bridge_table(view: View, ports: Sequence[BridgePort]) -> Table:
+    addresses = {port.address for port in ports}
+    sets = {
+        "interfaces": {str(port.interface) for port in ports},
+        "owners": {f"{port.interface} . {port.mac} . {port.address}" for port in ports},
+        "macs": {port.mac for port in ports},
+        "addresses": addresses,
+        "senders": addresses.union(view.local),
+    }
+    return Table("bridge", {"plain_frames": _PLAIN_FRAMES, "ports": _PORTS, "between_ports": _BETWEEN_PORTS}, sets)
 
 
-def _between_ports(view: View, ports: Sequence[BridgePort]) -> Iterator[str]:
-    """Judge frames by their receiver, as a sender that has just started is not among the ports yet.
-
-    The rules see all bridges of the machine, and not every kernel can tell them which one a frame is on.
-    """
-    if not ports:
-        return
-    yield f"oif != {_set(port.interface for port in ports)} accept"
-    yield "jump plain_frames"
-    senders = _set([*view.local, *(port.address for port in ports)])
-    yield from (f"{field} != {senders} drop" for field in ("ip saddr", "arp saddr ip"))
-
-
-def ruleset(view: View, ports: Sequence[BridgePort]) -> str:
-    """Return the input of ``nft --file``."""
+def build_tables(view: View, ports: Sequence[BridgePort]) -> list[Table]:
+    """Return all rules of a machine."""
     settings = view.settings
     containers, services, resolver = settings.container_range, settings.service_range, settings.resolver
     chains: dict[str, Iterable[str]] = {
@@ -237,8 +281,8 @@ def ruleset(view: View, ports: Sequence[BridgePort]) -> str:
         "forward": _forward(view),
         "leaving": [f'ip daddr {containers} oifname != {_OURS} oif != "lo" goto no_tunnel'],
     }
-    of_frames = {"plain_frames": _PLAIN_FRAMES, "ports": _ports(ports), "between_ports": _between_ports(view, ports)}
-    return _table("inet", chains) + _table("bridge", of_frames)
+    of_packets = Table("inet", {name: list(rules) for name, rules in chains.items()}, {})
+    return [of_packets, _build_bridge_table(view, ports)]
 
 
 def container_ruleset(resolver: str) -> str:
@@ -246,12 +290,10 @@ def container_ruleset(resolver: str) -> str:
 
     podman has nothing at that address, and docker's resolver knows the host names of other applications' containers.
     """
-    return _table(
-        "ip",
-        {
-            "output": [f"ip daddr 127.0.0.11 {_DNS} 53 dnat to {resolver}:53"],
-            "postrouting": [f"ip saddr 127.0.0.0/8 ip daddr {resolver} masquerade"],
-            # route_localnet, which the first rule needs, would let neighbours reach what listens at 127.0.0.1
-            "ports": ['iif != "lo" ip daddr 127.0.0.0/8 drop'],
-        },
-    )
+    chains = {
+        "output": [f"ip daddr 127.0.0.11 {_DNS} 53 dnat to {resolver}:53"],
+        "postrouting": [f"ip saddr 127.0.0.0/8 ip daddr {resolver} masquerade"],
+        # route_localnet, which the first rule needs, would let neighbours reach what listens at 127.0.0.1
+        "ports": ['iif != "lo" ip daddr 127.0.0.0/8 drop'],
+    }
+    return render([Table("ip", chains, {})])

@@ -7,11 +7,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import threading
 import time
 from collections.abc import Awaitable, Callable
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
+from typing import Any, TypeVar
 
 log = logging.getLogger(__name__)
+T = TypeVar("T")
 
 COMMAND_SECONDS = 30.0
 RETRY_FIRST, RETRY_MOST = 0.2, 5.0
@@ -21,6 +25,26 @@ BURST = 8
 
 class CommandError(OSError):
     """A program has failed; the text has its name and its own words."""
+
+
+class ThreadPerCall(ThreadPoolExecutor):
+    """Runs each call in a thread that ends with it. A pool keeps as many threads as were ever busy at once.
+
+    There is no limit, as a file server that hangs holds a thread for each start that has asked it.
+    """
+
+    def submit(self, work: Callable[..., T], /, *arguments: Any, **named: Any) -> Future[T]:
+        future: Future[T] = Future()
+
+        def call() -> None:
+            try:
+                future.set_result(work(*arguments, **named))
+            except BaseException as error:  # whatever it is, the waiter has to get it
+                future.set_exception(error)
+
+        future.set_running_or_notify_cancel()
+        threading.Thread(target=call, daemon=True).start()
+        return future
 
 
 async def run(*words: str, text: str = "", seconds: float = 0.0, name: str = "") -> str:
@@ -71,15 +95,20 @@ class Job:
         self._what, self._work, self._interval = what, work, interval
         self._due = 0.0
         """When the next change would be made if all had kept the interval."""
-        self._wanted = asyncio.Event()
+        self._wanted, self._urgent = asyncio.Event(), asyncio.Event()
         self._next_done = asyncio.Event()
 
     def kick(self) -> None:
         """Have it run soon."""
         self._wanted.set()
 
-    async def done(self) -> str:
-        """Return, with its error or "", when a run has ended that began after this call."""
+    async def done(self, is_urgent: bool = False) -> str:
+        """Return, with its error or "", when a run has ended that began after this call.
+
+        :param is_urgent: whether that run begins without regard to the interval
+        """
+        if is_urgent:
+            self._urgent.set()
         ended = self._next_done
         self.kick()
         await ended.wait()
@@ -91,6 +120,7 @@ class Job:
         while True:
             await self._wanted.wait()
             self._wanted.clear()
+            self._urgent.clear()
             ended, self._next_done, begun = self._next_done, asyncio.Event(), time.monotonic()
             await self._attempt()
             ended.set()
@@ -99,14 +129,19 @@ class Job:
             retry = asyncio.get_running_loop().call_later(delay, self.kick) if self.error else None
             delay = min(2 * delay, RETRY_MOST) if self.error else RETRY_FIRST
             # on a busy machine more changes come together
-            now = time.monotonic()
-            await asyncio.sleep(max(min(now - begun, 0.2), self._due - BURST * self._interval - now))
+            await asyncio.sleep(min(time.monotonic() - begun, 0.2))
+            if (pause := self._due - BURST * self._interval - time.monotonic()) > 0:
+                with suppress(TimeoutError):  # the interval is over
+                    async with asyncio.timeout(pause):
+                        await self._urgent.wait()
 
     async def _attempt(self) -> None:
         before = self.error
         try:
             if await self._work():
-                self._due = max(self._due, time.monotonic()) + self._interval
+                now = time.monotonic()
+                # however many urgent runs there were, no other waits for more than one interval
+                self._due = min(max(self._due, now), now + BURST * self._interval) + self._interval
             self.error = ""
         except Exception as error:  # whatever it is, the other parts have to go on, and this one is tried again
             self.error = f"cannot {self._what}: {str(error) or type(error).__name__}"
