@@ -315,10 +315,10 @@ bench-fleet: venv ## our fleet beside upstream's, on the same hosts in one run
 	@$(BIN)/python tests/bench/bench_fleet.py
 
 bench-loop: venv apt-lists ## flotilla up, the role and the git job beside docker compose up, on the same hosts in one run
-	@$(BIN)/python tests/bench/bench_loop.py
+	@$(BIN)/python tests/bench/bench_loop.py $(ARGS)
 
-bench-deploy: venv ## containers deployed by role service beside Swarm's, on the same hosts in one run
-	@$(BIN)/python tests/bench/bench_deploy.py
+bench-deploy: venv ## 100 replicas beside the engine's API alone and Swarm, and the daemons' memory (ARGS=--help)
+	@$(BIN)/python tests/bench/bench_deploy.py $(ARGS)
 
 bench-network: venv ## what the network costs: site.yml, memory, starts, throughput and names, beside 051072ef
 	@$(BIN)/python tests/bench/bench_network.py

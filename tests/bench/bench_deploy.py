@@ -15,12 +15,15 @@ import json
 import math
 import statistics
 import sys
+import tempfile
 import time
+from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import figures
+from bench_again import checked_out
 from bench_failover import _IMAGE, fleet_of
 from meter import (
     OUTPUT,
@@ -42,6 +45,10 @@ TTL = 5  # seconds: fleet_agent_ttl; Swarm's managers count a worker out after t
 _PLAY_TIMEOUT = 900.0
 _WAIT = 600.0
 _SPARE_COPIES = 9
+_MEMORY_COPIES = 30
+#: The last commit at which units ran the docker command.
+BEFORE = "8878511f"
+PARTS = ("command", "role", "swarm", "memory", "failover", "again")
 
 #: What is measured: text, and the most that ours may take, as a ratio to what is beside it or, with "s", in seconds.
 #: What processors spend is told and not judged: Swarm waits more than it works.
@@ -50,6 +57,8 @@ GOALS: dict[str, tuple[str, float, str]] = {
     "cpu": ("the same in seconds of processors", math.inf, ""),
     "command": ("replicas up by flotilla up, s; Swarm", 0.8, ""),
     "api": ("the same; created and started by the engine's API alone", 1.2, ""),
+    "network": ("the same; the API alone in a user-defined network, as replicas and compose have", math.inf, ""),
+    "memory": (f"PSS of fleetd and supervisor with {_MEMORY_COPIES} replicas, MiB; {BEFORE}", 1.1, ""),
     "failover": ("all copies running again after a machine was lost, s", 0.5, ""),
     "again": ("second run of the play with as many services, s", 5.0, "s"),
 }
@@ -65,9 +74,16 @@ def post(path, body=""):
         engine.sendall(f"POST /containers/{path} HTTP/1.0\r\n{head}\r\n\r\n{body}".encode())
         assert engine.makefile().read().split()[1] in ("201", "204")
 def run(number):
-    post(f"create?name=floor-{number}", json.dumps({"Image": "flotilla-bench:1", "Cmd": sys.argv[2:]}))
+    body = {"Image": "flotilla-bench:1", "Cmd": sys.argv[3:], "HostConfig": {"NetworkMode": sys.argv[2]}}
+    post(f"create?name=floor-{number}", json.dumps(body))
     post(f"floor-{number}/start")
 list(ThreadPoolExecutor(2).map(run, range(int(sys.argv[1]))))
+"""
+# In KiB, a line for each. At the earlier commit the supervisor was called flotilla-network.
+_PSS = """
+for pid in $(systemctl show --value --property=MainPID fleet flotilla-supervisor flotilla-network); do
+    [ "$pid" = 0 ] || awk '/^Pss:/ { print $2 }' "/proc/$pid/smaps_rollup"
+done
 """
 _SLEEP = ["/bin/busybox", "sleep", "1000000"]
 _NO_LIVE_RESTORE = (
@@ -94,10 +110,11 @@ def services(copies: int = 0, many: int = 0) -> list[dict[str, Any]]:
     return [*found, *([{"name": "bench", "replicas": copies, **container}] if copies else [])]
 
 
-def deploy(lab: Lab, log: Path, wanted: list[dict[str, Any]]) -> Done:
-    """Run a playbook that deploys these services and nothing else."""
+def deploy(lab: Lab, log: Path, wanted: list[dict[str, Any]], **earlier: str) -> Done:
+    """Run a playbook that deploys these services and nothing else; ``earlier`` is the environment of ``BEFORE``."""
     playbook = lab.folder / "deploy.yml"
-    variables = {"service_application": "bench", "service_timeout": 600, "service_list": wanted}
+    name_key = "service_group" if earlier else "service_application"
+    variables = {name_key: "bench", "service_timeout": 600, "service_list": wanted}
     play = {
         "name": "Deploy",
         "hosts": "machines",
@@ -105,7 +122,7 @@ def deploy(lab: Lab, log: Path, wanted: list[dict[str, Any]]) -> Done:
         "roles": [{"role": "flotilla.cluster.service", "vars": variables}],
     }
     playbook.write_text(json.dumps([play], indent=1))
-    return measured_play(lab, log, _PLAY_TIMEOUT, playbook=str(playbook))
+    return measured_play(lab, log, _PLAY_TIMEOUT, None, str(playbook), **earlier)
 
 
 def fail_over(lab: Lab, victim: str, copies: int, progress: Progress) -> float:
@@ -123,9 +140,33 @@ def fail_over(lab: Lab, victim: str, copies: int, progress: Progress) -> float:
 # -- role service and fleet ---------------------------------------------------------------
 
 
+def list_tries(options: argparse.Namespace, part: str) -> range:
+    """Return the tries of a part; none if it was not chosen."""
+    return range(options.tries if part in options.parts else 0)
+
+
+def measure_memory(cluster: str, log: Path, playbook: str = "playbooks/site.yml", **environment: str) -> float:
+    """Return the MiB of our daemons on a new cluster of one machine, after its second deployment of the replicas."""
+    with metered_lab(cluster, "bd-", 1, packages="installed") as lab:
+        measured_play(lab, log, _PLAY_TIMEOUT, None, playbook, **environment)
+        lab.on_all(_IMAGE)
+        for copies in (_MEMORY_COPIES, 0, _MEMORY_COPIES):
+            deploy(lab, log, services(copies=copies), **environment)
+        sizes = lab.on(lab.hosts[0], _PSS).split()
+        if (count := running(lab)) != _MEMORY_COPIES or len(sizes) != 2:
+            raise BenchError(f"{count} replicas and {len(sizes)} daemons run, not {_MEMORY_COPIES} and 2: see {log}")
+    return sum(map(int, sizes)) / 1024
+
+
 def measure_ours(lab: Lab, options: argparse.Namespace, logs: Path, progress: Progress) -> dict[str, list[float]]:
-    found: dict[str, list[float]] = {key: [] for key in (*GOALS, "floor")}
-    for _ in range(options.tries):
+    found: dict[str, list[float]] = defaultdict(list)
+    lab.on_all("docker network create floor")
+    for _try in list_tries(options, "command"):
+        found["command"].append(measure_command(lab, options.copies))
+        found["default"].append(measure_api(lab, options.copies, "default"))
+        found["floor"].append(measure_api(lab, options.copies, "floor"))
+        progress.say(", ".join(f"{key} {times[-1]:.1f} s" for key, times in found.items()))
+    for _try in list_tries(options, "role"):
         spent = deploy(lab, logs / "deploy-copies.log", services(copies=options.copies)).spent
         if (count := running(lab)) != options.copies:
             raise BenchError(f"{count} copies run and not {options.copies}, though the play says that all are up")
@@ -133,15 +174,15 @@ def measure_ours(lab: Lab, options: argparse.Namespace, logs: Path, progress: Pr
         found["cpu"].append(spent.cpu)
         progress.say(f"{options.copies} copies run after {spent.wall:.1f} s; {told(spent)}")
         deploy(lab, logs / "deploy-none.log", [])
-        found["command"].append(measure_command(lab, options.copies))
-        found["floor"].append(measure_api(lab, options.copies))
-    for _ in range(options.tries):
+    for _try in list_tries(options, "failover"):
         deploy(lab, logs / "deploy-copies.log", services(copies=_SPARE_COPIES))
         victim = machine_that_leads_nothing(lab)
         found["failover"].append(fail_over(lab, victim, _SPARE_COPIES, progress))
         progress.say(f"all copies run again after {found['failover'][-1]:.1f} s")
         revive(lab, victim)
         deploy(lab, logs / "deploy-none.log", [])
+    if "again" not in options.parts:
+        return found
     deploy(lab, logs / "deploy-many.log", services(many=options.copies))
     for _ in range(options.tries):
         log = logs / "deploy-again.log"
@@ -190,10 +231,10 @@ def measure_floor(lab: Lab, copies: int, options: str = "", before: str = "") ->
     return seconds * copies / (each * len(lab.hosts))
 
 
-def measure_api(lab: Lab, copies: int) -> float:
+def measure_api(lab: Lab, copies: int, network: str) -> float:
     """Return the seconds in which the engines create and start so many containers, asked by one process each."""
     each, begun = -(-copies // len(lab.hosts)), time.monotonic()
-    lab.on_all(f"python3 - {each} {' '.join(_SLEEP)}", stdin=_BY_API, timeout=_WAIT)
+    lab.on_all(f"python3 - {each} {network} {' '.join(_SLEEP)}", stdin=_BY_API, timeout=_WAIT)
     seconds = time.monotonic() - begun
     lab.on_all("docker ps --quiet | xargs docker rm --force", timeout=_WAIT)
     return seconds * copies / (each * len(lab.hosts))
@@ -247,7 +288,7 @@ def measure_swarm(lab: Lab, options: argparse.Namespace, logs: Path, progress: P
         found["cpu"].append(spent.cpu)
         progress.say(f"Swarm: {options.copies} copies run after {spent.wall:.1f} s; {told(spent)}")
         remove(lab)
-    for _ in range(options.tries):
+    for _try in list_tries(options, "failover"):
         create(lab, _SPARE_COPIES, log)
         leader = lab.on(
             lab.hosts[0], "docker node ls --filter role=manager --format '{{.Hostname}} {{.ManagerStatus}}'"
@@ -286,25 +327,35 @@ def report(ours: Mapping[str, Sequence[float]], beside: Mapping[str, Sequence[fl
     return figures.table(rows)
 
 
-def bench(options: argparse.Namespace) -> None:
-    """Measure, print, keep."""
+def measure_times(options: argparse.Namespace, logs: Path) -> tuple[dict[str, list[float]], dict[str, list[float]]]:
+    """Return our seconds and those that they are compared with, by the keys of ``GOALS``."""
     progress = Progress()
-    logs = OUTPUT / "logs"
-    logs.mkdir(parents=True, exist_ok=True)
-    results: dict[str, Any] = {"copies": options.copies}
     with metered_lab(options.cluster, "bd-", packages="installed", variables={"fleet_agent_ttl": f"{TTL}s"}) as lab:
         progress.say("running playbooks/site.yml")
         measured_play(lab, logs / "deploy-site.log", _PLAY_TIMEOUT)
         lab.on_all(_IMAGE)
-        ours = results["ours"] = measure_ours(lab, options, logs, progress)
-        ours["api"] = ours["command"]
-        beside = results["beside"] = {"api": ours.pop("floor")}
-        if not options.ours:
+        ours = measure_ours(lab, options, logs, progress)
+        ours["api"] = ours["network"] = ours["command"]
+        beside = {"api": ours.pop("default", []), "network": ours.pop("floor", [])}
+        if "swarm" in options.parts:
             progress.say("making a Swarm of the hosts")
             make_swarm(lab)
             beside.update(measure_swarm(lab, options, logs, progress))
             beside["command"] = beside["deploy"]
-    path = write_results("deploy", results)
+    return ours, beside
+
+
+def bench(options: argparse.Namespace) -> None:
+    """Measure, print, keep."""
+    logs = OUTPUT / "logs"
+    logs.mkdir(parents=True, exist_ok=True)
+    ours, beside = measure_times(options, logs) if {*options.parts} - {"memory"} else ({}, {})
+    if "memory" in options.parts:
+        ours["memory"] = [measure_memory(options.cluster, log := logs / "deploy-memory.log")]
+        with tempfile.TemporaryDirectory() as tree:
+            environment = checked_out(Path(tree), BEFORE)
+            beside["memory"] = [measure_memory(options.cluster, log, f"{tree}/playbooks/site.yml", **environment)]
+    path = write_results("deploy", {"copies": options.copies, "ours": ours, "beside": beside})
     print(f"\n{report(ours, beside)}\n\nresults: {path}", flush=True)
 
 
@@ -313,7 +364,7 @@ def parse(arguments: list[str] | None = None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="bench_deploy.py", description="Containers deployed, beside Swarm's.")
     parser.add_argument("--tries", type=int, default=2, metavar="N", help="tries of each (%(default)s)")
     parser.add_argument("--copies", type=int, default=100, metavar="N", help="how many containers (%(default)s)")
-    parser.add_argument("--ours", action="store_true", help="without Swarm")
+    parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS, help="what to measure (all)")
     parser.add_argument("--cluster", default=CLUSTER, metavar="NAME", help="name of the cluster (%(default)s)")
     options = parser.parse_args(arguments)
     for name, low, high in (("tries", 1, 20), ("copies", 1, 500)):

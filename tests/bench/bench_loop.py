@@ -173,13 +173,15 @@ def report(ours: Mapping[str, Sequence[float]], beside: Mapping[str, Sequence[fl
     """Return the table of medians in seconds, with their ratios and goals."""
     rows = [["what; beside what", "ours", "beside", "ratio", "goal", ""]]
     for key, (text, goal) in GOALS.items():
+        if key not in ours:
+            continue
         ratio = figures.ratio(ours[key], beside[key])
         medians = (f"{statistics.median(times[key]):.2f}" for times in (ours, beside))
         rows.append([text, *medians, f"{ratio:.2f}", f"{goal:g}", "" if ratio <= goal else "MISSED"])
     return figures.table(rows)
 
 
-def bench(tries: int) -> None:
+def bench(tries: int, is_short: bool) -> None:
     """Measure, print, keep."""
     progress = Progress()
     LOG.parent.mkdir(parents=True, exist_ok=True)
@@ -191,9 +193,11 @@ def bench(tries: int) -> None:
             if number:
                 loop.flotilla("down")
             lines = loop.command()
-            loop.role()
+            if not is_short:
+                loop.role()
             progress.say(", ".join(f"{key} {times[-1]:.2f} s" for key, times in loop.ours.items()))
-        loop.pushes(tries)
+        if not is_short:
+            loop.pushes(tries)
     path = write_results("loop", {"ours": loop.ours, "beside": loop.beside, "lines": lines})
     print(f"\n{report(loop.ours, loop.beside)}\n\nlines when nothing has changed: {lines} (goal 5)\nresults: {path}")
 
@@ -201,5 +205,6 @@ def bench(tries: int) -> None:
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(prog="bench_loop.py", description="flotilla up beside docker compose up.")
     parser.add_argument("--tries", type=int, default=3, choices=range(1, 21), metavar="N", help="of each (%(default)s)")
+    parser.add_argument("--short", action="store_true", help="the command alone, without the role and the git job")
     chosen = parser.parse_args()
-    sys.exit(main("bench_loop.py", lambda: bench(chosen.tries)))
+    sys.exit(main("bench_loop.py", lambda: bench(chosen.tries, chosen.short)))

@@ -75,7 +75,7 @@ async def start_supervisor(socket: Path, line: bytes) -> asyncio.Server:
 async def test_a_supervisor_that_restarts_is_waited_for(socket: Path) -> None:
     asking = asyncio.create_task(remote_exec._answer_in_fleetd(HEALTH))
     await asyncio.sleep(0.05)
-    async with await start_supervisor(socket, b'{"unhealthy": ["web@1.service"]}\n'):
+    async with await start_supervisor(socket, b'{"unhealthy": ["web@1.service"], "of_a_later_version": 1}\n'):
         assert await asking == MachineReport().with_result(calls.ListUnhealthyUnits, ("web@1.service",))
 
 
@@ -86,3 +86,21 @@ async def test_silence_is_not_health(socket: Path, monkeypatch: pytest.MonkeyPat
     assert await remote_exec._answer_in_fleetd(HEALTH) == silent
     async with await start_supervisor(socket, line):
         assert await remote_exec._answer_in_fleetd(HEALTH) == silent
+
+
+@pytest.mark.parametrize(
+    ("line", "folders", "is_answered"),
+    [
+        (b'{"volumes": ["data"], "has_firewall": false}\n', (), True),
+        (b'{"volumes": ["data"], "has_firewall": false}\n', ("/srv",), False),
+        (b'{"volumes": ["data"], "has_firewall": true}\n', (), False),
+        (b'{"error": "broken"}\n', (), False),
+    ],
+)
+async def test_a_preflight_needs_a_process_only_for_folders_firewalls_and_errors(
+    socket: Path, line: bytes, folders: tuple[str, ...], is_answered: bool
+) -> None:
+    request = MachineRequest.of(calls.ListResources(folders), calls.ProbeFirewall("image"))
+    async with await start_supervisor(socket, line):
+        report = await remote_exec._answer_in_fleetd(request)
+    assert (report and report.get(calls.ListResources).volumes) == (("data",) if is_answered else None)

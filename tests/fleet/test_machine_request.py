@@ -10,6 +10,7 @@ import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, cast
+from unittest.mock import patch
 
 import pytest
 
@@ -17,8 +18,8 @@ from flotilla.client.errors import CtlError
 from flotilla.common.machine_calls import (
     CALLS,
     InspectImages,
-    ListResources,
     RemoveVolume,
+    Resources,
     RunVolumeTasks,
     StopContainers,
 )
@@ -32,6 +33,8 @@ from flotilla.common.machine_requests import (
     VolumeTask,
 )
 from flotilla.node import machine_request
+from flotilla.supervisor import resources
+from flotilla.supervisor.engine import Engine
 
 Play = Callable[[str, str], None]
 # as docker does, it lists the images that it has and fails for the others
@@ -63,11 +66,10 @@ def test_a_missing_image_does_not_shift_the_others(play: Play) -> None:
     assert {name: image.id for name, image in found.items()} == {"a": "sha256:a", "b": "sha256:b"}
 
 
-@pytest.mark.parametrize("wanted", [InspectImages(("a",)), ListResources()])
-def test_an_engine_that_does_not_answer_is_not_taken_for_an_empty_one(play: Play, wanted: Call[Any]) -> None:
+def test_an_engine_that_does_not_answer_is_not_taken_for_an_empty_one(play: Play) -> None:
     play("docker", "echo Cannot connect to the Docker daemon >&2; exit 1")
     with pytest.raises(CtlError, match="Cannot connect"):
-        answer(wanted)
+        answer(InspectImages(("a",)))
 
 
 def test_a_volume_that_stays_is_an_error_and_one_that_is_gone_is_none(play: Play) -> None:
@@ -78,7 +80,21 @@ def test_a_volume_that_stays_is_an_error_and_one_that_is_gone_is_none(play: Play
     assert error.endswith("volume is in use")
 
 
-def test_ports_and_volumes_that_others_hold_are_reported(play: Play) -> None:
+async def list_resources(answers: dict[str, object]) -> Resources:
+    """Return the resources of a machine whose engine has these answers, by path."""
+    engine = Engine()
+    await engine.close()
+    with patch.object(engine, "_ask", side_effect=lambda _method, path, **_query: answers.get(path)):
+        return await resources.list_resources(engine)
+
+
+@pytest.mark.parametrize("answers", [{"/containers/json": []}, {"/volumes": {"Volumes": None}}])
+async def test_an_engine_that_lists_nothing_is_not_taken_for_an_empty_one(answers: Any) -> None:
+    with pytest.raises(OSError, match="does not list"):
+        await list_resources(answers)
+
+
+async def test_ports_and_volumes_that_others_hold_are_reported(play: Play) -> None:
     def container(name: str, port: int, **labels: str) -> dict[str, Any]:
         return {
             "Name": f"/{name}",
@@ -92,10 +108,15 @@ def test_ports_and_volumes_that_others_hold_are_reported(play: Play) -> None:
             "NetworkSettings": {"Ports": {"80/tcp": [{"HostPort": str(port)}], "53/udp": [{"HostPort": "53"}]}},
         }
 
-    known = json.dumps([container("theirs", 8080), container("ours", 8081, flotilla="")])
-    play("docker", f"case $1 in ps) echo 1 2 ;; inspect) echo '{known}' ;; volume) echo data ;; esac")
+    ours = {"Id": "2", "Labels": {"flotilla": ""}, "Ports": [{"PublicPort": 8081}]}
+    answers = {
+        "/containers/json": [{"Id": "1"}, ours, {"Id": "gone"}],
+        "/containers/1/json": container("theirs", 8080),
+        "/containers/2/json": container("ours", 8081, flotilla=""),
+        "/volumes": {"Volumes": [{"Name": "data"}]},
+    }
     play("ss", """echo 'LISTEN 0 511 [::]:80 [::]:* users:(("nginx",pid=7,fd=6))'""")
-    report = answer(ListResources()).get(ListResources)
+    report = await list_resources(answers)
     assert report.volumes == ("data",)
     assert report.containers == (
         ForeignContainer("theirs", ("data",), running=True, mounts={"/a": "data", "/b": "read", "/c": "/srv"}),

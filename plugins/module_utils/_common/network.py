@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from ipaddress import IPv4Network
 
 from . import codec
@@ -78,7 +79,7 @@ class Peer:
     port: int
     public_key: str = ""
 
-    @property
+    @cached_property
     def gateway(self) -> str:
         """The machine's own address in the network."""
         return str(IPv4Network(self.subnet)[1])

@@ -297,7 +297,7 @@ class Daemon:
         self.presence.tell_written(health.written)
         self.executor.faults = {kind: text for kind, text in health.faults.items() if kind not in health.recovering}
         self._unhealthy = (*health.unhealthy, *health.paused)
-        self.agent.stops.has_faults = bool(self.executor.faults)
+        self.agent.stops.note_faults(bool(self.executor.faults))
         self.agent.failures.on_unhealthy(health.unhealthy)
 
     def _on_systemd_lost(self) -> None:

@@ -442,6 +442,8 @@ class Supervisor:
             return {"units": await self._replicas.list_outdated()}
         if action == "release":
             await self._replicas.release(request["unit"])
+        elif action != "engine":
+            raise ValueError(f"the supervisor does not know the request {action}: run site.yml")
         return {"engine_fault": self._vitals.has_no_engine}
 
     async def _serve_request(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -101,11 +101,11 @@ class Factory:
         self.engine, self.containers, self.network, self._machine = engine, containers, network, machine
         self._images, self._mounting = Images(engine), asyncio.Lock()
         self.files = FileManager(engine, containers)
-        self._turns = asyncio.Semaphore(os.cpu_count() or 1)
+        self._turns = asyncio.Semaphore(2 * (os.cpu_count() or 1))
 
     @contextlib.asynccontextmanager
     async def take_turn(self) -> AsyncIterator[None]:
-        """Let as many requests through as there are processors: with more, each takes more of their time."""
+        """Let two requests through for each processor: a start often waits, but with many each costs more."""
         await self._turns.acquire()
         with contextlib.ExitStack() as turn:
             turn.callback(self._turns.release)

@@ -9,9 +9,11 @@ import asyncio
 import re
 import shutil
 from collections.abc import Sequence
+from pathlib import Path
 
 from ..common.machine_calls import Resources
 from ..common.machine_requests import Listener
+from ..common.volumes import UNRECORDED
 from ..node.foreign_containers import describe_foreign, is_foreign
 from .engine import Engine, Json
 from .network.system import run
@@ -45,12 +47,12 @@ def _may_collide(listed: Json) -> bool:
 
 async def list_resources(engine: Engine) -> Resources:
     """Return the machine's resources, without folders. Raises OSError: an empty list would be taken for the truth."""
-    containers, volumes, sockets = await asyncio.gather(
-        engine.describe_containers(_may_collide), engine.list_volumes(), run("ss", "-Hltnp")
-    )
+    containers, volumes = await engine.describe_containers(_may_collide), await engine.list_volumes()
+    copies = await asyncio.to_thread(lambda: {path.name for path in Path(UNRECORDED).glob("[!.]*")})
     return Resources(
         missing_programs=tuple(package for package, program in PROGRAMS.items() if not shutil.which(program)),
-        volumes=tuple(sorted(volumes)),
-        listeners=_find_listeners(sockets, containers),
+        volumes=tuple(sorted({*volumes} - copies)),
+        copies=tuple(sorted(copies)),
+        listeners=_find_listeners(await run("ss", "-Hltnp"), containers),
         containers=tuple(describe_foreign(containers)),
     )

@@ -137,7 +137,7 @@ async def test_a_job_holds_its_application_until_there_is_no_time_left(tmp_path:
     begin_run(rig)
     await rig.list()
     assert rig.systemd.stops == ["job.timer"]
-    rig.agent.stops.has_faults = reason == "fault"
+    rig.agent.stops.note_faults(reason == "fault")
     if reason == "fence":
         raise_fence(rig)
     elif reason == "shutdown":

@@ -5,14 +5,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import ctypes
+import itertools
 import os
+import re
 import socket
 import struct
 import subprocess
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
@@ -22,7 +25,7 @@ from network_views import APPLICATIONS, BLOG, DB, SETTINGS, WEB, replica, view
 from support import debian
 
 from flotilla.common.network import BRIDGE, RESOLVER_PORT
-from flotilla.supervisor.network import queries, rules
+from flotilla.supervisor.network import kernel, namespace, queries, rules
 from flotilla.supervisor.network.view import View
 
 pytestmark = pytest.mark.root
@@ -64,8 +67,7 @@ class Namespace:
 
     def run(self, program: str, *lines: str) -> None:
         words = [program, "--file" if program == "nft" else "-batch", "-"]
-        path = {"PATH": f"{os.environ['PATH']}:/usr/sbin"}
-        self.call(lambda: subprocess.run(words, input="\n".join([*lines, ""]), env=path, text=True, check=True))
+        self.call(lambda: subprocess.run(words, input="\n".join([*lines, ""]), text=True, check=True))
 
     def open(self, *kind: int) -> socket.socket:
         made = self.call(lambda: socket.socket(*kind))
@@ -106,9 +108,17 @@ class Machine:
             self.at[address].run("ip", "link set eth0 up", f"address add {address}/24 dev eth0", *more)
         known = [(number, one) for number, one in enumerate(ours, 100) if one != STARTING.address]
         self._ports = [rules.BridgePort(number, mac(one).hex(":"), one) for number, one in known]
+        self.kernel = kernel.Kernel(SETTINGS)
+        # so that all tests judge rules that were reached by changes, from a port that had another owner
+        self.load(view(DB), [rules.BridgePort(100, mac(WEB.address).hex(":"), BLOG.address)])
 
-    def load(self, seen: View) -> None:
-        self.host.run("nft", rules.ruleset(seen, self._ports))
+    def load(self, seen: View, ports: list[rules.BridgePort] | None = None) -> bool:
+        return self.host.call(lambda: asyncio.run(self.kernel.load(seen, self._ports if ports is None else ports)))
+
+    def list_rules(self) -> list[list[str]]:
+        """Return the sorted words of each chain and set in the kernel, as the elements of a set have no order."""
+        text = self.host.call(lambda: subprocess.check_output(["nft", "list", "ruleset"], text=True))
+        return sorted(sorted(part.replace(",", "").split()) for part in re.split(r"\n\n|\n}\n", text))
 
     def passes(self, sender: str, receiver: str, content: bytes, to: bytes = b"") -> bool:
         """Return whether a frame arrives. ``content`` follows its addresses; a frame that must pass follows it."""
@@ -159,7 +169,8 @@ def arp(source: str, target: str, owner: str = "", hardware: int = 1) -> bytes:
 def made() -> Iterator[Machine]:
     debian.install("nftables")
     debian.install("iproute2")
-    with ExitStack() as stack:
+    with ExitStack() as stack, pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PATH", f"{os.environ['PATH']}:/usr/sbin")
         yield Machine(stack)
 
 
@@ -256,3 +267,43 @@ def test_a_flood_of_queries_ends_before_the_resolvers_socket(machine: Machine, m
                 for _ in range(count):
                     client.sendto(one.service.encode(), (SETTINGS.resolver, 53))
         assert 5 <= len([*iter(lambda: resolver.recv(100), b"blog")]) < 50
+
+
+def test_changes_lead_to_the_same_rules_as_a_whole_load(machine: Machine) -> None:
+    # its interface is gone, as that of a container which has ended
+    ended = rules.BridgePort(999, mac(DB.address).hex(":"), DB.address)
+    states = [rules.build_tables(*one) for one in ((SEEN, [ended]), (view(BLOG), []), (view(DB), [ended]))]
+    machine.kernel.forget()
+    for before, after in itertools.permutations(states, 2):
+        machine.host.run("nft", rules.render(after))
+        whole = machine.list_rules()
+        machine.host.run("nft", rules.render(before))
+        assert machine.list_rules() != whole
+        machine.host.run("nft", rules.render(after, before))
+        assert machine.list_rules() == whole
+
+
+def test_a_change_brings_all_rules_back_after_a_flush(machine: Machine) -> None:
+    whole = machine.list_rules()
+    assert not machine.load(SEEN)
+    machine.load(view(BLOG), [])
+    machine.host.run("nft", "flush ruleset")
+    assert machine.load(SEEN)
+    assert machine.list_rules() == whole
+
+
+async def test_a_namespace_gets_its_rules_and_tells_its_port_and_no_other_is_touched(machine: Machine) -> None:
+    text, setting = rules.container_ruleset(SETTINGS.resolver), Path("/proc/sys/net/ipv4/conf/all/route_localnet")
+    own, inside = await asyncio.to_thread(setting.read_text), machine.at[PEER.address]
+    assert await namespace.set_up(inside.path, PEER.address, text) == (102, mac(PEER.address).hex(":"), PEER.address)
+    kind = socket.AF_INET, socket.SOCK_DGRAM
+    inside.run("ip", "link set lo up")
+    with machine.host.open(*kind) as resolver, inside.open(*kind) as client:
+        resolver.bind((SETTINGS.resolver, RESOLVER_PORT))
+        client.sendto(MARK, ("127.0.0.11", 53))
+        assert resolver.recv(100) == MARK
+    with closing(Namespace()) as without_link:
+        assert await namespace.set_up(without_link.path, PEER.address, text) is None
+    with pytest.raises(OSError, match="Invalid argument"):
+        await namespace.set_up(os.devnull, PEER.address, "")
+    assert await asyncio.to_thread(setting.read_text) == own

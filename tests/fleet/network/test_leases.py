@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import json
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, cast
@@ -105,15 +104,6 @@ async def test_labels_that_an_image_has_brought(tmp_path: Path, key: str, unit: 
     known = containers.Containers(SETTINGS, cast("Engine", OneContainer()), tmp_path, lambda: None, lambda: None)
     await known.refresh("id")
     assert list(known.leases) == ([key] if is_taken else [])
-
-
-def test_the_bridge_port_is_the_other_end_of_the_containers_link() -> None:
-    links = [
-        {"ifname": "lo", "link_type": "loopback", "address": "00:00:00:00:00:00"},
-        {"ifname": "renamed", "link_index": 9, "link_type": "ether", "address": "02:42:0a:44:00:02"},
-    ]
-    assert containers.bridge_port(json.dumps(links), "10.68.0.2") == (9, "02:42:0a:44:00:02", "10.68.0.2")
-    assert containers.bridge_port(json.dumps(links[:1]), "10.68.0.2") is None
 
 
 async def test_the_ports_of_containers_are_known_at_once_after_a_restart(tmp_path: Path) -> None:

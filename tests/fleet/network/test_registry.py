@@ -170,6 +170,6 @@ async def test_a_damaged_record_is_left_out_and_changes_nothing(machines: Machin
     before = registry.complete(OWN)
     await put(registry, records)
     after = registry.complete(OWN)
-    assert rules.ruleset(after, []) == rules.ruleset(before, [])
+    assert rules.build_tables(after, []) == rules.build_tables(before, [])
     assert (after.peers, after.services, after.announced) == (before.peers, before.services, ())
     assert (await registry.register(SETTINGS, NEW)).subnet == "10.68.0.0/24"

@@ -23,8 +23,7 @@ PORTS = [rules.BridgePort(9, "02:42:0a:44:00:02", WEB.address)]
 
 
 def chain(seen: View, name: str) -> list[str]:
-    body = rules.ruleset(seen, PORTS).partition(f" chain {name} {{\n")[2].partition("\n }")[0]
-    return [line.strip() for line in body.splitlines()]
+    return list(rules.build_tables(seen, PORTS)[0].chains[name])
 
 
 def in_namespace(*words: str, text: str = "") -> str:
@@ -91,9 +90,9 @@ def test_a_port_at_loopback_is_judged_before_any_published_port() -> None:
 
 PLAIN = replace(SETTINGS, encryption=False, address="2001:db8::1", private_ports=())
 TEXTS = {
-    "usual": rules.ruleset(view(), PORTS),
-    "empty": rules.ruleset(View(SETTINGS, "a"), []),
-    "plain": rules.ruleset(view(WEB, replica("api", PEERS["b"].address), settings=PLAIN), PORTS),
+    "usual": rules.render(rules.build_tables(view(), PORTS)),
+    "empty": rules.render(rules.build_tables(View(SETTINGS, "a"), [])),
+    "plain": rules.render(rules.build_tables(view(WEB, replica("api", PEERS["b"].address), settings=PLAIN), PORTS)),
     "container": rules.container_ruleset(SETTINGS.resolver),
 }
 

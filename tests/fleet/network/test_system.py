@@ -76,7 +76,7 @@ async def test_programs() -> None:
         await system.run("sh", "-c", "printf 'two\nlines' >&2; false")
 
 
-async def test_after_a_burst_changes_keep_the_interval() -> None:
+async def test_after_a_burst_changes_keep_the_interval_unless_they_are_urgent() -> None:
     async def change() -> bool:
         return True
 
@@ -85,6 +85,9 @@ async def test_after_a_burst_changes_keep_the_interval() -> None:
     async with asyncio.timeout(30):
         for _ in range(system.BURST + 1):
             await job.done()
+    with pytest.raises(TimeoutError):
+        await asyncio.wait_for(job.done(), 0.3)
+    await asyncio.wait_for(job.done(is_urgent=True), 30)
     with pytest.raises(TimeoutError):
         await asyncio.wait_for(job.done(), 0.3)
     running.cancel()

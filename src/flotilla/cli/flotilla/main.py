@@ -45,6 +45,7 @@ def main(argv: list[str] | None = None) -> int:
 
 def entry() -> None:
     """The program."""
+    gc.set_threshold(50_000)  # most objects are made by imports, and stay
     status = main()
     gc.freeze()  # Python would look through all its objects at the end
     sys.exit(status)

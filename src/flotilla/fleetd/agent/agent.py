@@ -83,7 +83,7 @@ class Agent:
         self.local = LocalUnits(units_directory, state_files)
         self.assignments = Assignments(client, keys, machine_id, self._on_assignment, self._kick_all)
         self.publisher = Publisher(self.assignments, self.state_of)
-        self.states = UnitStates(systemd, self.local, self.publisher.changed)
+        self.states = UnitStates(systemd, self.local, self._on_new_state)
         self.failures = Failures(self.wanted, self._restart, self.publisher.changed)
         self.states.on_transition = self.failures.on_state
         self.fence = Fence(state_files, self.publisher, self._on_fence)
@@ -109,6 +109,10 @@ class Agent:
     def jobs(self) -> list[Coroutine[Any, Any, None]]:
         return [self.assignments.run(), self.publisher.run(), self.fence.run(), self.files.run(), self.stops.cuts.run()]
 
+    def _on_new_state(self, name: str) -> None:
+        self.publisher.changed(name)
+        self.stops.wake()
+
     def _set_local(self, name: str, local: Local | None) -> None:
         if name.endswith(".pod"):
             for member, want in self.assignments.wanted.items():
@@ -125,7 +129,7 @@ class Agent:
             if name not in self.local:
                 self._kick_awaiting(self.local.triggers)
             self.local.keep(name, local)
-        self.publisher.changed(name)
+        self._on_new_state(name)
 
     def wanted(self, name: str) -> Assignment | None:
         """What is assigned; no more than "loaded" for a unit whose fence is up, and for a paused timer."""
@@ -154,6 +158,7 @@ class Agent:
             self._kick_awaiting([name])
 
     def _on_fence(self, reason: str) -> None:
+        self.stops.wake()
         names = [name for name, local in self.local.items() if local.fenced]
         if names:
             log.warning("%s: %s", reason, ", ".join(sorted(names)))
@@ -172,6 +177,7 @@ class Agent:
 
     def _kick(self, name: str) -> None:
         """See to it that somebody looks at this unit."""
+        self.stops.wake()
         self._changed.setdefault(name, asyncio.Event()).set()
         worker = self._workers.get(name)
         if worker is None or worker.done():

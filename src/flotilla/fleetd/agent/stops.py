@@ -9,6 +9,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable
+from contextlib import suppress
 
 from ... import etcd as e
 from ...common.releases import JOB_FINISH_SECONDS
@@ -21,8 +22,8 @@ from .states import AT_REST, Publisher, UnitStates
 
 log = logging.getLogger(__name__)
 
-POLL_SECONDS = 0.1
-RETRY_SECONDS = 0.5
+#: Seconds after which a fenced unit is looked at again: when it has stopped, and when that has failed.
+RECHECK_SECONDS, RETRY_SECONDS = 0.1, 0.5
 #: Seconds for which a unit that leaves waits for a dependant that is still assigned here: assignments arrive one by
 #: one, and on a drained machine a dependant leaves only when it is up elsewhere.
 GATHER_SECONDS, DRAINED_SECONDS = 0.5, 60.0
@@ -39,7 +40,6 @@ class Stops:
     :param wanted: returns what this machine is to make of a unit
     :param kick: has the agent look at a unit
     :ivar paused_timers: those that must start no further run until their job has its new content
-    :ivar has_faults: whether the machine is sick, so that what leaves it has no time to lose
     """
 
     def __init__(
@@ -55,12 +55,28 @@ class Stops:
         self._local, self._states, self._publisher, self._fence = local, states, publisher, fence
         self._wanted, self._kick = wanted, kick
         self.grace = grace
-        self.has_faults = self.shuts_down = False
+        self._has_faults = self.shuts_down = False
         self.paused_timers: set[str] = set()
         self.cuts = CutRuns(publisher.assignments)
         self._ended: dict[str, float] = {}
         """When migrations have ended (monotonic)."""
         self._fencing: dict[str, asyncio.Task[None]] = {}
+        self._changed = asyncio.Event()
+
+    def wake(self) -> None:
+        """Have the stops that wait look again: a state, an assignment, the fence or a fault has changed."""
+        self._changed.set()
+        self._changed.clear()
+
+    def note_faults(self, has_faults: bool) -> None:
+        """Note whether the machine is sick, so that what leaves it has no time to lose."""
+        self._has_faults = has_faults
+        self.wake()
+
+    async def _await_change(self, until: float) -> None:
+        with suppress(TimeoutError):  # the caller looks at the clock
+            async with asyncio.timeout(until - time.monotonic()):
+                await self._changed.wait()
 
     async def await_turn(self, name: str) -> bool:
         """Wait until a unit may be stopped. Returns False if something else is wanted of it by then."""
@@ -94,7 +110,7 @@ class Stops:
         while self._may_wait(name, want) and not self.shuts_down and time.monotonic() < end:
             if self._states.is_at_rest(name) or self._states[name].sub.startswith("auto-restart"):
                 return
-            await asyncio.sleep(POLL_SECONDS)
+            await self._await_change(end)
 
     def resume_timer(self, name: str) -> None:
         """Let the timer of a job run again, if it was paused."""
@@ -108,7 +124,7 @@ class Stops:
 
     def _may_wait(self, name: str, want: Assignment | None) -> bool:
         """Whether a unit's stop may be put off any longer; ``want`` is what it is stopped for."""
-        is_urgent = self._is_fenced(name) or (want is None and (self._fence.was_just_up or self.has_faults))
+        is_urgent = self._is_fenced(name) or (want is None and (self._fence.was_just_up or self._has_faults))
         return not is_urgent and self._wanted(name) == want
 
     def _find_dependants(self, name: str) -> list[str]:
@@ -137,7 +153,7 @@ class Stops:
                     limit = ORDER_SECONDS
                 if time.monotonic() > begun + limit:
                     return
-                await asyncio.sleep(POLL_SECONDS)
+                await self._await_change(begun + limit)
         finally:
             drained.cancel()
 
@@ -185,4 +201,4 @@ class Stops:
         if error := task.exception():
             log.warning("unit %s is not fenced yet: %s", name, error)
         # its timer may have started it once more meanwhile
-        asyncio.get_running_loop().call_later(RETRY_SECONDS if error else POLL_SECONDS, self.enforce_fence, name)
+        asyncio.get_running_loop().call_later(RETRY_SECONDS if error else RECHECK_SECONDS, self.enforce_fence, name)

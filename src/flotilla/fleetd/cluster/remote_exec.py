@@ -25,10 +25,12 @@ from typing import Any
 
 from ... import etcd as e
 from ...common import codec
+from ...common.image_names import kept_name
 from ...common.journal import build_journal_command
 from ...common.layout import installed
 from ...common.machine_calls import (
     CheckBackups,
+    FetchImages,
     InspectImages,
     ListResources,
     ListUnhealthyUnits,
@@ -195,6 +197,9 @@ async def _answer_in_fleetd(request: MachineRequest) -> MachineReport | None:
             return report and report.with_result(ProbeFirewall, False)
         case [InspectImages(names)] if (images := await docker_api.inspect_images(names)) is not None:
             return MachineReport().with_result(InspectImages, images)
+        case [FetchImages(fetches), InspectImages(names)] if images := await docker_api.inspect_images(names):
+            if all(kept_name(one.name) in images for one in fetches):  # there is nothing to fetch or tag
+                return MachineReport().with_result(FetchImages, 0).with_result(InspectImages, images)
     return None
 
 
@@ -256,7 +261,7 @@ class Executor:
         # the client that gets no last piece reports that
         with suppress(e.EtcdError):
             count = size = 0
-            if request.follow or request.what in ("restart", "machine"):
+            if request.follow or request.what == "restart":
                 # May take long: an empty piece tells at once that the machine is there.
                 await self._put(number, count, Answer(""), lease)
                 count = 1
@@ -314,7 +319,14 @@ class Executor:
             if fault := self._obstacle(wanted):
                 yield Answer(f"it {fault}\n", 1)
                 return
-            if report := await _answer_in_fleetd(wanted):
+            own = asyncio.create_task(_answer_in_fleetd(wanted))
+            try:
+                if not (await asyncio.wait([own], timeout=FIRST_ANSWER_SECONDS / 20))[0] or not own.result():
+                    yield Answer("")  # it may take long, so this tells that the machine is there
+                report = await own
+            finally:
+                own.cancel()
+            if report:
                 yield Answer(json.dumps(codec.encode(report)), 0)
                 return
             call = wanted.find(CheckBackups)
