@@ -62,8 +62,10 @@ def _enter_and_set_up(path: str, address: str, ruleset: str) -> BridgePort | Non
     port, words = _find_port(address), ["nft", "--file", "-"]
     try:
         subprocess.run(words, input=ruleset, capture_output=True, text=True, timeout=COMMAND_SECONDS, check=True)
-    except (subprocess.CalledProcessError, subprocess.TimeoutExpired) as error:
-        raise CommandError(f"nft failed: {error.stderr or error}") from None
+    except subprocess.TimeoutExpired as error:
+        raise CommandError(str(error)) from None
+    except subprocess.CalledProcessError as error:
+        raise CommandError(f"nft failed: {error.stderr.strip()}") from None
     # only now, as one of the rules keeps neighbours from 127.0.0.1
     Path("/proc/sys/net/ipv4/conf/all/route_localnet").write_text("1", "ascii")
     return port
