@@ -86,6 +86,10 @@ class Context:
 
             return Application(Sources(self._name, self.files or ["."]))
 
+    def prepare(self) -> Application | None:
+        """Read the application for ``up`` before its module is imported, so that ssh connects during the imports."""
+        return self.application if self.arguments.verb == "up" else None
+
     @property
     def name(self) -> str:
         """The name of the application: that of -p, or the one that docker compose gives to the files."""

@@ -29,6 +29,7 @@ def _run(argv: list[str]) -> int:
             return 0
         module, _colon, function = arguments.target.partition(":")
         with closing(Context(arguments)) as context:
+            context.prepare()
             status = int(getattr(import_module(f".{module}", __package__), function)(context))
         sys.stdout.flush()
     except (UsageError, CtlError) as error:
