@@ -34,7 +34,7 @@ log = logging.getLogger(__name__)
 #: Seconds for which a start waits for an engine that does not answer.
 LISTING_SECONDS = 60.0
 RETRY = 0.5
-#: Up to so many containers that start or stop at once are each reported without delay.
+#: Up to so many containers start or stop at once without waiting for each other.
 FEW = 3
 
 

@@ -21,7 +21,7 @@ from ..node import required_volumes
 from ..spec.container import ContainerConfig, Mount, merge_configs
 from ..spec.replica import OneOff, ReplicaSpec
 from . import host, resolve
-from .containers import Containers
+from .containers import FEW, Containers
 from .create_request import Json, build_endpoint, build_request
 from .engine import Engine, RefusalError
 from .images import Images
@@ -101,11 +101,11 @@ class Factory:
         self.engine, self.containers, self.network, self._machine = engine, containers, network, machine
         self._images, self._mounting = Images(engine), asyncio.Lock()
         self.files = FileManager(engine, containers)
-        self._turns = asyncio.Semaphore(2 * (os.cpu_count() or 1))
+        self._turns = asyncio.Semaphore(max(os.cpu_count() or 1, FEW))
 
     @contextlib.asynccontextmanager
     async def take_turn(self) -> AsyncIterator[None]:
-        """Let two requests through for each processor: a start often waits, but with many each costs more."""
+        """Let as many requests through as there are processors, or a few: with more, each takes more of their time."""
         await self._turns.acquire()
         with contextlib.ExitStack() as turn:
             turn.callback(self._turns.release)
