@@ -167,6 +167,7 @@ class Etcd:
         if self.cluster.closed:
             raise e.Unreachable("the connection to etcd was closed")
         if self.cluster.session is None:
+            streams.shrink_tls_buffers()
             # With TLS switched off (tests) the connector takes True: the default context is never used for http URLs.
             limit = self.cluster.most_connections
             connector = aiohttp.TCPConnector(ssl=self._tls or None, limit=limit)  # type: ignore[arg-type]

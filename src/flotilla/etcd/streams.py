@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import socket
+from asyncio import sslproto
 from collections.abc import AsyncIterator, Callable
 
 import aiohttp
@@ -59,3 +60,11 @@ async def lines(response: aiohttp.ClientResponse, meter: Meter | None = None) ->
         size += len(head)
         if meter:
             meter(size)
+
+
+def shrink_tls_buffers() -> None:
+    """Have asyncio keep a buffer of one TLS record for each new connection of this process, in place of 256 KiB.
+
+    Each watch has a connection of its own, and asyncio has no parameter for this.
+    """
+    sslproto.SSLProtocol.max_size = 2**14
