@@ -16,8 +16,7 @@ import pytest
 
 from flotilla.compose.trees import read_tree
 from flotilla.spec.project_files import FILE, FOLDER, ProjectFiles, Stat, pack
-from flotilla.supervisor import host
-from flotilla.supervisor.project_files import copies
+from flotilla.supervisor import file_copies, host
 from flotilla.supervisor.project_files.folder import Folder
 from flotilla.supervisor.project_files.merge import plan_merge
 from flotilla.supervisor.project_files.volume import RECORD, ProjectVolume
@@ -181,11 +180,11 @@ def test_volume_and_copy_are_equal_to_the_project(machine: Machine, monkeypatch:
     (machine.project / "a").chmod(0o600)
     machine.project.chmod(0o1777)
     machine.up({})
-    copy = copies.provide_copy(files := machine.store()).source
+    copy = file_copies.provide_copy(files := machine.store()).source
     assert read_tree(copy) == read_tree(str(machine.data)) == read_tree(str(machine.project))
-    copies.remove_unused_copies([])
+    file_copies.remove_unused_copies([])
     os.unlink(files.parts[0])
-    copies.remove_unused_copies([copy])
+    file_copies.remove_unused_copies([copy])
     assert os.path.exists(copy)
-    copies.remove_unused_copies([])
+    file_copies.remove_unused_copies([])
     assert not os.path.exists(copy)

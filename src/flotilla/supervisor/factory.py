@@ -24,10 +24,10 @@ from . import host, resolve
 from .containers import FEW, Containers
 from .create_request import Json, build_endpoint, build_request
 from .engine import Engine, RefusalError
+from .file_manager import FileManager
 from .images import Images
 from .inspection import DIGEST_LABEL, JOINS_LABEL, LEASE_LABEL, NAME_LABEL, UNIT_LABEL, Inspection
 from .network.leases import derive_mac
-from .project_files.manager import FileManager
 
 log = logging.getLogger(__name__)
 #: Seconds for which one request to create or start keeps others waiting.

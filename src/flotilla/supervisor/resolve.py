@@ -18,10 +18,9 @@ from ..common.unit.name import expand, instance_of
 from ..fleetd.host.docker_api import is_podman
 from ..spec.container import ContainerConfig, Mount, map_texts
 from ..spec.replica import SECRET_PREFIX, ReplicaSpec, reveal_secrets
-from . import files, host
+from . import files, host, volume_parts
 from .engine import Engine
 from .inspection import JOURNAL_FIELD
-from .project_files import parts
 
 DAEMON_SETTINGS, CLIENT_SETTINGS = "/etc/docker/daemon.json", "/root/.docker/config.json"
 # systemd makes it for a docker that was started without a limit on its lines. With one, a container that says much
@@ -133,5 +132,7 @@ async def provide_mounts(spec: ReplicaSpec, engine: Engine, lock: asyncio.Lock) 
         if mount.source and (mount.options or mount.driver != "local"):
             async with lock:
                 await engine.provide_volume(mount)
-        mounts.append(Mount(parts.provide_mount_point(mount), mount.target, mount.read_only) if mount.part else mount)
+        mounts.append(
+            Mount(volume_parts.provide_mount_point(mount), mount.target, mount.read_only) if mount.part else mount
+        )
     return mounts + [Mount(files.join_parts(one), one.path, read_only=True) for one in spec.files]

@@ -292,7 +292,7 @@ class Presence:
         await self.on_lease(lease)
         key = self.keys.presence(self.machine.id)
         while True:
-            with suppress(TimeoutError):
+            with suppress(TimeoutError):  # the record is then checked although nothing has changed
                 async with asyncio.timeout(self.ttl):
                     await self._changed.wait()
             self._changed.clear()

@@ -1,4 +1,4 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Gives containers the files of their compose project: ``merge.py`` decides, and the other modules act."""
+"""Merges the files of a compose project into a volume: ``merge.py`` decides, and the other modules act."""

@@ -9,12 +9,12 @@ import os
 import shutil
 from collections.abc import Collection
 
-from ...common.volumes import covers
-from ...spec.container import Mount
-from ...spec.project_files import ProjectFiles
-from .. import host
-from .folder import Folder
-from .volume import name_version, read_archive
+from ..common.volumes import covers
+from ..spec.container import Mount
+from ..spec.project_files import ProjectFiles
+from . import host
+from .project_files.folder import Folder
+from .project_files.volume import name_version, read_archive
 
 
 def provide_copy(files: ProjectFiles) -> Mount:

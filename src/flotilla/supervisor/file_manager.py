@@ -16,17 +16,16 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
 
-from ...common.atomic_file import write_atomic
-from ...common.volumes import MARKER, UNRECORDED
-from ...fleetd.host.docker_api import is_podman
-from ...spec.container import Mount
-from ...spec.project_files import ProjectFiles
-from ...spec.replica import ReplicaSpec
-from .. import host
-from ..containers import Containers
-from ..engine import Engine
-from . import copies, parts
-from .volume import ProjectVolume
+from ..common.atomic_file import write_atomic
+from ..common.volumes import MARKER, UNRECORDED
+from ..fleetd.host.docker_api import is_podman
+from ..spec.container import Mount
+from ..spec.project_files import ProjectFiles
+from ..spec.replica import ReplicaSpec
+from . import file_copies, host, volume_parts
+from .containers import Containers
+from .engine import Engine
+from .project_files.volume import ProjectVolume
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -85,7 +84,9 @@ class FileManager:
                     mounts += [anchor] if files.file else []
                 else:
                     # podman would take noexec over from /run
-                    mounts.append(replace(await _run_to_end(copies.provide_copy, files), flags=("exec",) * is_podman()))
+                    mounts.append(
+                        replace(await _run_to_end(file_copies.provide_copy, files), flags=("exec",) * is_podman())
+                    )
         return mounts
 
     async def check_update(self, spec: ReplicaSpec) -> bool:
@@ -108,11 +109,11 @@ class FileManager:
             async with self._locks[files.volume]:
                 root = await self._provide_volume(files.volume)
                 self._note_copy(files, root)
-                paths = [*_list_mount_points(spec, files.volume)], parts.list_mounted(files.volume)
+                paths = [*_list_mount_points(spec, files.volume)], volume_parts.list_mounted(files.volume)
                 said += await _run_to_end(_open_volume(root).deliver, files, *paths, may_go_back)
         for mount in (one for one in spec.config.volumes if one.part):
             async with self._locks[mount.source]:
-                await parts.mount_part(mount, await self._engine.provide_volume(mount))
+                await volume_parts.mount_part(mount, await self._engine.provide_volume(mount))
         return said
 
     def _note_copy(self, files: ProjectFiles, root: str) -> None:
@@ -156,7 +157,7 @@ class FileManager:
         async with self._locks[""]:
             if self._containers.is_listed.is_set():
                 running = (one for one in self._containers.known.values() if one.pid)
-                copies.remove_unused_copies({mount.source for one in running for mount in one.mounts})
+                file_copies.remove_unused_copies({mount.source for one in running for mount in one.mounts})
 
     async def watch(self, on_change: Callable[[], None]) -> None:
         """Call :meth:`look` for ever, and ``on_change`` when ``written`` has changed."""

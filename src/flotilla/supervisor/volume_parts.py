@@ -11,9 +11,9 @@ import stat
 from pathlib import Path
 from urllib.parse import quote, unquote
 
-from ...node import subfolders
-from ...spec.container import Mount
-from .. import host
+from ..node import subfolders
+from ..spec.container import Mount
+from . import host
 
 
 def provide_mount_point(mount: Mount) -> str:
