@@ -36,3 +36,13 @@ def test_where_a_replica_goes_when_its_machine_is_lost(records: list[Volume], ma
     assert change.target
     image.targets[WEB] = change.target
     assert (change.target.machine, len([*of_volumes(image)])) == (machine, notices)
+
+
+@pytest.mark.parametrize(("holder", "machine"), [("", "c"), ("c", "b")])
+def test_a_replica_that_is_made_again_goes_to_the_data_that_no_other_has(holder: str, machine: str) -> None:
+    image = Image(Keys("/fleet/"))
+    image.units |= {name: Unit(name, tuple(parse_unit(TEXT)), LAUNCHED) for name in (WEB, "web@2.service")}
+    image.targets |= {"web@2.service": Target(holder)} if holder else {}
+    image.presence |= {name: Machine(name) for name in "bc"}
+    image.volumes["c", "conf"] = Volume("conf", "c", "shop", used=True)
+    assert [one.target.machine for one in plan(image.snapshot()) if one.name == WEB and one.target] == [machine]

@@ -8,24 +8,37 @@ The supervisor sees the write, the machine's presence reports it, and the leader
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from ...common.volumes import Volume, VolumeIndex
 from ..cluster.model import Target, Unit
 
 
+def _tie(unit: Unit, names: Sequence[str], is_separate: bool) -> Unit:
+    needs = replace(unit.needs, data=(*unit.needs.data, *names), separate_data=is_separate)
+    return replace(unit, shared=replace(needs, sticky=True, may_leave_data=False, start_first=False))
+
+
 def tie_to_written(
     units: Mapping[str, Unit], targets: Mapping[str, Target], volumes: Mapping[tuple[str, str], Volume]
 ) -> Mapping[str, Unit]:
-    """Return the units, each as if its ``Data=`` also named the recorded volumes of its ``data_if_written``."""
-    if not (candidates := [one for one in units.values() if one.data_if_written and one.name in targets]):
+    """Return the units, each as if its ``Data=`` also named the recorded volumes of its ``data_if_written``.
+
+    A unit that has never run, as after a scale to 0 or a rollback, gets those that no other unit has.
+    """
+    if not (candidates := sorted(name for name, one in units.items() if one.data_if_written)):
         return units
-    index, tied = VolumeIndex(volumes.values()), {}
-    for unit in candidates:
-        needs, own = unit.needs, targets[unit.name].last_machine
-        if written := [name for name in unit.data_if_written if index.locate([name], own, own_only=True).machine]:
-            is_separate = needs.separate_data or not needs.data
-            needs = replace(needs, data=(*needs.data, *written), separate_data=is_separate)
-            tied[unit.name] = replace(unit, shared=replace(needs, sticky=True, may_leave_data=False, start_first=False))
+    index, tied, new, taken = VolumeIndex(volumes.values()), {}, [], set[str]()
+    for unit in (units[name] for name in candidates):
+        if not (own := targets.get(unit.name, Target()).last_machine):
+            new.append(unit)
+        elif written := [name for name in unit.data_if_written if index.locate([name], own, own_only=True).machine]:
+            tied[unit.name] = _tie(unit, written, unit.needs.separate_data or not unit.needs.data)
+            taken.update(written)
+    for unit in new:
+        left = [name for name in unit.data_if_written if name not in taken and index.named(name)]
+        if index.locate(left, application=unit.application).machine:
+            tied[unit.name] = _tie(unit, left, unit.needs.separate_data)
+            taken.update(left)
     return {**units, **tied}
