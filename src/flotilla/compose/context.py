@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import errno
 import hashlib
 import io
 import os
@@ -115,14 +116,22 @@ def _read_rules(*paths: str) -> list[tuple[re.Pattern[str], bool]]:
         return []
     with open(path, encoding="utf-8-sig", errors="surrogateescape") as file:
         lines = [line for line in map(str.strip, file) if line[:1] not in ("", "#")]
-    return [(_pattern(os.path.normpath(line.lstrip("!").strip()).strip("/")), line[0] == "!") for line in lines]
+    rules = []
+    for line in lines:
+        try:
+            rules.append((_pattern(os.path.normpath(line.lstrip("!").strip()).strip("/")), line[0] == "!"))
+        except re.error as error:
+            raise OSError(errno.EINVAL, f'"{line}" is no pattern ({error.msg}): correct it', path) from None
+    return rules
 
 
 def _pattern(text: str) -> re.Pattern[str]:
     """A pattern of .dockerignore, which also matches all that is in a folder of that name."""
     parts = {"**/": "(?:.*/)?", "**": ".*", "*": "[^/]*", "?": "[^/]"}
     translated = re.sub(
-        r"\*\*/|\*\*|\*|\?|\[[^]]+\]|.", lambda m: parts.get(m[0]) or (m[0] if m[0][1:] else re.escape(m[0])), text
+        r"\*\*/|\*\*|\*|\?|\[[^]]+\]|\\?.",
+        lambda m: parts.get(m[0]) or (m[0] if m[0][2:] else re.escape(m[0][-1])),
+        text,
     )
     return re.compile(f"{translated}(/.*)?")
 

@@ -83,8 +83,11 @@ def run_build(build: Build, command: Callable[[Sequence[str]], list[str]] = list
     """
     words = command(["sh", "-c", f"{build_script(build)} && {note_script(build)}"])
     with tempfile.TemporaryFile() as context:
-        pack(build, context)
-        context.seek(0)
+        try:
+            pack(build, context)
+            context.seek(0)
+        except OSError as error:
+            raise CtlError(f"Nothing was changed. The sources of {build.image} cannot be packed: {error}") from None
         try:
             done = subprocess.run(words, stdin=context, stdout=sys.stderr, check=False)
         except FileNotFoundError:

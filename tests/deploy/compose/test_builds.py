@@ -15,10 +15,12 @@ import typing as t
 
 import pytest
 
+from flotilla.client.errors import CtlError
 from flotilla.compose import builds
 from flotilla.compose.context import pack
 from flotilla.compose.report import Project, Report
 from flotilla.compose.source import Source
+from flotilla.deploy.build import run_build
 
 
 def packed(folder: pathlib.Path, **more: t.Any) -> list[str]:
@@ -39,6 +41,7 @@ def fill(folder: pathlib.Path, *names: str) -> None:
     ("ignored", "sent"),
     [
         ("", ["Dockerfile", "a.txt", "node/a.js", "node/deep/b.js", "src/x.log"]),
+        ("\\a\\.txt\nnode", ["Dockerfile", "src/x.log"]),
         ("./node\n*.txt\n", ["Dockerfile", "src/x.log"]),
         ("# all\n*\n!src/\nDockerfile", ["src/x.log"]),
         ("**/*.log\n/node/**\n!node/deep/b.js", ["Dockerfile", "a.txt", "node/deep/b.js"]),
@@ -90,3 +93,14 @@ def test_a_socket_in_the_folder_is_left_out(tmp_path: pathlib.Path) -> None:
     fill(tmp_path, "Dockerfile")
     os.mknod(tmp_path / "app.sock", stat.S_IFSOCK | 0o600)
     assert packed(tmp_path) == ["Dockerfile"]
+
+
+def test_an_invalid_pattern_is_named(tmp_path: pathlib.Path) -> None:
+    fill(tmp_path, "Dockerfile")
+    (tmp_path / ".dockerignore").write_text("[z-a]")
+    assert '.dockerignore: "[z-a]" is no pattern' in build(tmp_path, "published").errors[0]
+
+
+def test_sources_that_have_gone_before_the_build_are_named(tmp_path: pathlib.Path) -> None:
+    with pytest.raises(CtlError, match=r"sources of web cannot be packed.*Dockerfile"):
+        run_build(builds.Build("a", str(tmp_path), image="web"))
