@@ -11,13 +11,14 @@ import shutil
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
 from flotilla.compose.trees import read_tree
 from flotilla.spec.project_files import FILE, FOLDER, ProjectFiles, Stat, pack
 from flotilla.supervisor import file_copies, host
-from flotilla.supervisor.project_files.folder import Folder
+from flotilla.supervisor.project_files.folder import STAMP, Folder
 from flotilla.supervisor.project_files.merge import plan_merge
 from flotilla.supervisor.project_files.volume import RECORD, ProjectVolume
 
@@ -188,3 +189,27 @@ def test_volume_and_copy_are_equal_to_the_project(machine: Machine, monkeypatch:
     assert os.path.exists(copy)
     file_copies.remove_unused_copies([])
     assert not os.path.exists(copy)
+
+
+def cut_delivery(machine: Machine, edits: Edits, method: str) -> None:
+    """Deliver edits up to the first call of a method of Folder."""
+    with mock.patch.object(Folder, method, side_effect=OSError("cut")), pytest.raises(OSError, match="cut"):
+        machine.up(edits)
+
+
+def test_a_write_counts_in_a_file_whose_delivery_was_once_cut(machine: Machine) -> None:
+    cut_delivery(machine, {"a": "2"}, "rewrite")
+    os.setxattr(machine.data / "a", STAMP, b"half written")  # its first step; then the disk was full
+    machine.up(FIRST, may_go_back=True)
+    edit(machine.data, {"a": "x"})
+    assert machine.volume.is_written()
+    with pytest.raises(OSError, match="was edited"):
+        machine.up({"a": "3"})
+
+
+def test_a_folder_gets_its_mode_after_a_delivery_that_was_cut(machine: Machine) -> None:
+    (machine.project / "new").mkdir()
+    (machine.project / "new").chmod(0o755)
+    cut_delivery(machine, {}, "adjust")
+    machine.up({})
+    assert read_tree(str(machine.data)) == read_tree(str(machine.project))

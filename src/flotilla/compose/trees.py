@@ -10,7 +10,7 @@ import stat
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
-from ..spec.project_files import BYTES_MAX, ENTRIES_MAX, FILE, FOLDER, LINK, MODE_BITS, Entry, encode_content
+from ..spec.project_files import BYTES_MAX, DEPTH_MAX, ENTRIES_MAX, FILE, FOLDER, LINK, MODE_BITS, Entry, encode_content
 
 #: What docker makes for a path that is missing.
 NEW_FOLDER = Entry("", FOLDER, 0o755)
@@ -51,6 +51,8 @@ def _add(tree: Tree, path: str, name: str, hidden: Collection[str]) -> None:
             content = file.read()
     if len(tree.entries) == ENTRIES_MAX:
         raise ValueError(f"it has more than {ENTRIES_MAX} files and folders")
+    if name.count("/") >= DEPTH_MAX:
+        raise ValueError(f"it has more than {DEPTH_MAX} levels of folders")
     tree.size += len(content)
     text = encode_content(content)
     tree.entries.append(Entry(name, kind, found.st_mode & MODE_BITS, found.st_uid, found.st_gid, text))

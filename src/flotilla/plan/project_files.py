@@ -10,6 +10,7 @@ on the cluster has a record of it (``fleetd/engine/written.py``), and it is data
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -62,6 +63,9 @@ def _find_service_errors(service: Service, deployment: Deployment) -> Iterator[s
             yield f"the content of {one.source} is missing from the request: send it in trees"
         if one.volume not in mounted if one.volume else not one.target.startswith("/") or ":" in one.target:
             yield f'{one.source} is mounted at "{one.target or one.volume}": give an absolute path without ":"'
+        # no claim or record says whose an unwritten volume is, so its name has to
+        if one.volume and not re.fullmatch(f"{re.escape(deployment.name)}_[A-Za-z0-9-]+", one.volume):
+            yield f"the volume {one.volume!r} is not named after its application: call it {deployment.name}_WORD"
     writable = {posixpath.normpath(one.source): one.source for one in service.project_files if one.volume}
     for path in (one for one in service.overwrite_files if posixpath.normpath(one) not in writable):
         hint = f"give one of {', '.join(writable.values())}" if writable else "remove the key"

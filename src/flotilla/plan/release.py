@@ -359,10 +359,16 @@ def plan_rollback(target: Release, state: ClusterState) -> ReleasePlan:
 
 def _data_errors(target: Deployment | None, state: ClusterState) -> list[str]:
     """Return why the services of an earlier release would not find their data."""
-    if target and any(service.data for service in target.services):
+    if target and any(service.data or service.project_files for service in target.services):
         planner = VolumePlanner(target, state, None, new_volumes=False)
         return list(dict.fromkeys([*planner.plan().errors, *planner.replaced(planner.unknown())]))
     return []
+
+
+def _list_written_volumes(service: Service, state: ClusterState) -> list[str]:
+    """Return the volumes that a service writes to, with those that have become data since its release."""
+    recorded = {one.name for one in state.volumes}
+    return [*compute_claims(service).volumes, *sorted(recorded.intersection(service.unwritten_volumes))]
 
 
 def plan_scale(counts: Mapping[str, int], deployment: Deployment, state: ClusterState) -> ReleasePlan:
@@ -370,12 +376,12 @@ def plan_scale(counts: Mapping[str, int], deployment: Deployment, state: Cluster
     scaled = [replace(one, replicas=counts[one.name]) for one in deployment.services if one.name in counts]
     errors = [f"service {one.name} is global or a job, and has no number of replicas" for one in scaled if one.alone]
     errors += [
-        f"service {one.name} writes to {', '.join(held.volumes)}, which replicas on one machine would share and those"
+        f"service {one.name} writes to {', '.join(held)}, which replicas on one machine would share and those"
         " on others would not: set its replicas in its description if that is meant, or concurrent_volumes"
         for one in scaled
-        if (one.replicas or 0) > 1 and not one.alone and (held := compute_claims(one)).volumes
+        if (one.replicas or 0) > 1 and not one.alone and (held := _list_written_volumes(one, state))
         # replicas without separate data all run where the volumes are
-        if not all("%i" in name or (name in one.concurrent_volumes and not one.separate_data) for name in held.volumes)
+        if not all("%i" in name or (name in one.concurrent_volumes and not one.separate_data) for name in held)
     ]
     errors += [f"service {one.name}: {error}" for one in scaled for error in find_container_name_errors(one)]
     wanted = [_keep(unit) for unit in state.own_units if unit.service not in counts]

@@ -22,9 +22,13 @@ from ..common.unit.records import FILE_MAX
 FILE, FOLDER, LINK = "file", "folder", "link"
 #: The limits of one mounted file or folder. etcd keeps those of ten releases, and machines have them in memory.
 ENTRIES_MAX, BYTES_MAX = 10_000, 40_000_000
+#: How many names a path may have. Trees are read by recursion.
+DEPTH_MAX = 100
 #: The bits of a mode that are kept: all but setuid and setgid, which the supervisor's sandbox does not let it set.
 MODE_BITS = 0o1777
 TREE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9-]{0,79}")
+# the other surrogates stand for bytes that are not UTF-8
+_NOT_IN_NAMES = re.compile(r"[\x00\ud800-\udc7f\udd00-\udfff]")
 
 
 @dataclass(frozen=True)
@@ -134,10 +138,14 @@ def find_tree_error(entries: Sequence[Entry]) -> str:
         return f"it has more than {ENTRIES_MAX} entries or {BYTES_MAX} bytes"
     kinds: dict[str, str] = {}
     for one in entries:
-        is_plain = "\0" not in one.path and not {"", ".", ".."}.intersection(one.path.split("/"))
+        is_plain = not _NOT_IN_NAMES.search(one.path) and not {"", ".", ".."}.intersection(one.path.split("/"))
         is_below = is_plain and one.path not in kinds and kinds.get(one.path.rpartition("/")[0]) == FOLDER
         if not (is_below if kinds else (one.path, one.kind) == ("", FOLDER)):
             return f"{json.dumps(one.path)} is not a new name in one of its folders"
+        if one.path.count("/") >= DEPTH_MAX:
+            return f"it has more than {DEPTH_MAX} levels of folders"
+        if one.kind == LINK and (not one.content or b"\0" in one.read()):
+            return f"{json.dumps(one.path)} is a link without a valid target"
         has_ids = all(0 <= number < 2**32 - 1 for number in (one.uid, one.gid))
         if one.kind not in (FILE, FOLDER, LINK) or one.mode & ~MODE_BITS or not has_ids:
             return f"{json.dumps(one.path)} has an invalid kind, mode or owner"

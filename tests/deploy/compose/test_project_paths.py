@@ -12,11 +12,17 @@ from typing import Any
 
 import pytest
 from support.compose_files import Files
-from support.planning import Planned, after, report
+from support.planning import Planned, StillCluster, after, report
 
+from flotilla.common.releases import ClusterState
 from flotilla.common.volumes import Volume
 from flotilla.compose import trees
-from flotilla.spec.project_files import FOLDER, LINK, Entry, encode_content, find_tree_error, pack
+from flotilla.plan.release import plan_rollback, plan_scale
+from flotilla.plan.validation import validate
+from flotilla.spec.container import ContainerConfig, Mount
+from flotilla.spec.deployment import Deployment
+from flotilla.spec.project_files import FOLDER, LINK, Entry, ProjectFiles, encode_content, find_tree_error, pack
+from flotilla.spec.service import Service
 
 TOP = Entry("", FOLDER)
 RECORD = Volume("shop_conf", "core-01", "shop", used=True)
@@ -120,10 +126,45 @@ def test_an_edit_of_a_large_folder_changes_few_pieces() -> None:
         [Entry("..")],
         [Entry("/a")],
         [Entry("a", content="?")],
-        [Entry("a", LINK), Entry("a/b")],
+        [Entry("a", LINK, content=encode_content(b"c")), Entry("a/b")],
         [Entry("a")] * 2,
+        [Entry("\ud800")],
+        [Entry("a", LINK, content=encode_content(b"\0"))],
+        [Entry("a" + "/a" * depth, FOLDER) for depth in range(101)],
         [Entry("a", mode=0o4755)],
     ],
 )
 def test_a_tree_that_no_folder_could_be_is_refused(entries: list[Entry]) -> None:
     assert find_tree_error([TOP, *entries])
+
+
+def test_a_folder_that_is_too_deep_is_refused(files: Files) -> None:
+    (files.folder / "conf" / ("a/" * 101)).mkdir(parents=True)
+    assert "more than 100 levels" in plan(files, {"web": ["./conf:/c:ro"]}).errors[0]
+
+
+def make_written_state(current: Planned) -> ClusterState:
+    """Return the cluster after a deployment, and a container's write to ./conf."""
+    return StillCluster(current.units, current=current.plan.release, volumes=[RECORD]).state("shop")
+
+
+def test_a_rollback_does_not_leave_written_files_behind(files: Files) -> None:
+    read_only, writable = (plan(files, {"web": [mount]}) for mount in ("./conf:/c:ro", "./conf:/c"))
+    state = make_written_state(writable)
+    assert plan_rollback(writable.plan.release, state).errors == ()
+    assert "leave its data in shop_conf" in "".join(plan_rollback(read_only.plan.release, state).errors)
+
+
+def test_scale_adds_no_replicas_that_would_lack_written_files(files: Files) -> None:
+    state = make_written_state(plan(files, {"web": ["./conf:/c"]}))
+    deployment = Deployment.from_json(state.release.description)
+    assert deployment
+    assert plan_scale({"shop-web": 2}, deployment, replace(state, volumes=())).errors == ()
+    assert "writes to shop_conf" in "".join(plan_scale({"shop-web": 2}, deployment, state).errors)
+
+
+@pytest.mark.parametrize("volume", ["blog_conf", "shop_old_conf"])
+def test_files_are_delivered_only_into_a_volume_of_their_application(volume: str) -> None:
+    config = ContainerConfig(volumes=(Mount(volume, "/c", read_only=True),))
+    web = Service(name="web", image="x", compose_config=config, project_files=[ProjectFiles("./conf", "t", volume)])
+    assert "is not named after" in "".join(validate(Deployment("shop", [web], trees={"t": [TOP]}), 0))

@@ -15,7 +15,7 @@ import time
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
-from ...spec.project_files import BYTES_MAX, FILE, FOLDER, LINK, MODE_BITS, Stat
+from ...spec.project_files import BYTES_MAX, DEPTH_MAX, FILE, FOLDER, LINK, MODE_BITS, Stat
 from .merge import Listing
 
 #: An extended attribute that tells what was delivered. It goes with the data through moves, snapshots and backups.
@@ -25,7 +25,6 @@ _DRAFT = ".flotilla-draft"
 _READ = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
 #: Nanoseconds within which two writes may leave a file with the same time of change.
 _TICK = 10**9
-_DEPTH_MAX = 100
 
 
 @contextlib.contextmanager
@@ -135,7 +134,7 @@ class Folder:
     def _describe(self, parent: int, name: str, path: str, is_known: bool) -> Stat:
         found = os.stat(name, dir_fd=parent, follow_symlinks=False)
         entry = Stat("other", "other", found.st_size, stat.S_IMODE(found.st_mode), found.st_uid, found.st_gid)
-        if stat.S_ISDIR(found.st_mode) and (is_known or path.count("/") < _DEPTH_MAX):
+        if stat.S_ISDIR(found.st_mode) and (is_known or path.count("/") < DEPTH_MAX):
             return entry._replace(kind=FOLDER, digest="", size=0)
         if stat.S_ISLNK(found.st_mode):
             target = os.fsencode(os.readlink(name, dir_fd=parent))
@@ -152,7 +151,10 @@ class Folder:
             is_settled = found.st_ctime_ns < time.time_ns() - _TICK
             with _open_plain(name, os.O_RDONLY, parent) as descriptor, open(descriptor, "rb", closefd=False) as file:
                 digest = hashlib.file_digest(file, "sha256").hexdigest() if found.st_size else ""
-                is_untouched = read_stamp(descriptor) in (_HALF_WRITTEN, _make_stamp(path, digest))
+                stamp = read_stamp(descriptor)
+            is_untouched = stamp in (_HALF_WRITTEN, _make_stamp(path, digest))
+            if stamp == _HALF_WRITTEN:  # it has to be written again, or this stamp would hide all later writes
+                digest = _HALF_WRITTEN
             if is_settled:
                 self._digests[path] = (found.st_ino, found.st_ctime_ns), digest, is_untouched
         if is_untouched:
@@ -200,18 +202,18 @@ class Folder:
             self.write(path, entry, content)  # a program that runs, and that nobody can write to
 
     def write(self, path: str, entry: Stat, content: memoryview) -> None:
-        """Make a folder, or put a file or link in place of another in one step."""
+        """Make a folder, or put a file or link in place of another, in one step with its owner and mode."""
+        draft = os.path.join(os.path.dirname(path), _DRAFT)
+        with contextlib.suppress(FileNotFoundError):  # only an interruption leaves one
+            self.remove(draft)
         with self._open_parent(path) as (parent, name):
             if entry.kind == FOLDER:
-                os.mkdir(name, 0o700, dir_fd=parent)
+                os.mkdir(_DRAFT, 0o700, dir_fd=parent)
+            elif entry.kind == LINK:
+                os.symlink(bytes(content), _DRAFT, dir_fd=parent)
             else:
-                with contextlib.suppress(FileNotFoundError):  # only an interruption leaves one
-                    os.unlink(_DRAFT, dir_fd=parent)
-                if entry.kind == LINK:
-                    os.symlink(bytes(content), _DRAFT, dir_fd=parent)
-                else:
-                    with _open(_DRAFT, os.O_WRONLY | os.O_CREAT | os.O_EXCL, parent) as descriptor:
-                        _fill(descriptor, path, entry, content)
-                os.rename(_DRAFT, name, src_dir_fd=parent, dst_dir_fd=parent)
-        if entry.kind != FILE:
-            self.adjust(path, entry)
+                with _open(_DRAFT, os.O_WRONLY | os.O_CREAT | os.O_EXCL, parent) as descriptor:
+                    _fill(descriptor, path, entry, content)
+            if entry.kind != FILE:
+                self.adjust(draft, entry)
+            os.rename(_DRAFT, name, src_dir_fd=parent, dst_dir_fd=parent)
