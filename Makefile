@@ -185,7 +185,7 @@ test-compose: venv apt-lists base ## ten well-known applications by their compos
 
 .PHONY: test-replicas
 test-replicas: venv apt-lists base ## replicas beside real docker compose, through crashes, reboots and a failing supervisor, with docker and podman
-	$(BIN)/pytest -v tests/replicas
+	$(BIN)/pytest -v tests/replicas$(if $(PROJECTS),/compare_projects.py)
 
 .PHONY: test-upgrade
 test-upgrade: venv apt-lists base ## site.yml of a copy with a higher version restarts no container

@@ -150,6 +150,7 @@ def keys_table(keys: Mapping[str, Any]) -> str:
         lines += [title, "", "| key | what becomes of it |", "|---|---|"]
         for name, key in sorted(part.items()):
             texts = [f"**refused**: {key.text}"] if key.refused else [key.text]
+            texts = [f"no effect, with a warning: {key.text}"] if key.ignored else texts
             texts = [f"`docker run {key.option}`", *texts] if key.option else texts
             lines.append(f"| `{name}` | {', '.join(filter(None, texts)).replace('|', chr(92) + '|')} |")
         lines.append("")

@@ -1,13 +1,26 @@
 ---
-# Keys that reach a container, for test_like_compose.py.
+# Keys that reach a container, for test_like_compose.py. A stand-in replaces the image and all programs.
 x-idle: &idle
   image: flotilla/busybox:1
-  command: [sh, -c, "echo started >>/tmp/starts; while :; do sleep 1 & wait; done # \r", "50% of $$HOME", ""]
+  command: [sh, -c, "one\ntwo & # \r", "50% of $$HOME", ""]
   restart: always
   stop_grace_period: 1s
 
 services:
   plain: *idle
+
+  published:
+    <<: *idle
+    ports: ["8081:80", "127.0.0.1:8082:82", "8083:83/udp", 84]
+    networks: {default: {aliases: [www.shop]}}
+    environment: [OF_IMAGE, dotted.name=1]
+    healthcheck: {test: "check  'a b' || exit 1", interval: 2500ms}
+    volumes: ["data:/data:z"]
+    depends_on: {prepare: {condition: service_completed_successfully}}
+
+  prepare:
+    image: flotilla/busybox:1
+    volumes: ["data:/data"]
 
   named:
     <<: *idle
@@ -41,6 +54,8 @@ services:
   wrapped:
     <<: *idle
     init: true
+    healthcheck: {interval: 3s}
+    security_opt: [systempaths=unconfined]
     entrypoint: [env, "WRAPPED=a b"]
     volumes: ["data:/data", "data:/same:ro", "memory:/memory", "/etc/os-release:/os:ro", "empty:/www:nocopy"]
 

@@ -17,6 +17,7 @@ from flotilla.common.image_names import is_kept_name
 from flotilla.common.machine_calls import (
     CheckLego,
     FindUnknownHosts,
+    IdentifyEngine,
     InspectImages,
     ListResources,
     ReportNetwork,
@@ -46,6 +47,7 @@ SUBNET = "198.18.1.0/24"
 T = TypeVar("T")
 Unit = Mapping[str, Any]
 _CALLS = {
+    "engine": IdentifyEngine.name,
     "images": InspectImages.name,
     "network": ReportNetwork.name,
     "unknown_hosts": FindUnknownHosts.name,

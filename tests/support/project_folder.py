@@ -28,7 +28,8 @@ class Project:
             (self.folder / name).parent.mkdir(exist_ok=True)
             (self.folder / name).write_bytes(content.encode() if isinstance(content, str) else content)
 
-    def flotilla(self, *words: str, fails: bool = False) -> str:
+    def flotilla(self, *words: str, fails: bool | None = False) -> str:
+        """Run the command and return its output; it may succeed or fail if ``fails`` is None."""
         cluster = {"PATH": docker_compose.path(), "FLEETCTL_CLUSTER": str(self.lab.folder / "pki/fleetctl.conf")}
         done = subprocess.run(
             [PROGRAMS / "flotilla", "-p", self.name, *words],
@@ -41,7 +42,7 @@ class Project:
             timeout=600,
             check=False,
         )
-        assert bool(done.returncode) == fails, done.stdout
+        assert fails in (None, bool(done.returncode)), done.stdout
         return done.stdout
 
     def up(self, *words: str, fails: bool = False, **services: Any) -> str:

@@ -172,6 +172,23 @@ class ListResources(Call[Resources]):
 
 
 @dataclass(frozen=True)
+class EngineVersion:
+    """The result of :class:`IdentifyEngine`, such as "podman" and "4.3.1"."""
+
+    name: str = ""
+    version: str = ""
+
+
+@dataclass(frozen=True)
+class IdentifyEngine(Call[EngineVersion]):
+    """Return which container engine the machine has."""
+
+    name = "identify-engine"
+    seconds = LOOK_SECONDS
+    empty = EngineVersion()
+
+
+@dataclass(frozen=True)
 class FindUnknownHosts(Call[tuple[str, ...]]):
     """Return those of these host names that have no address in DNS."""
 

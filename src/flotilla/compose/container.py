@@ -14,7 +14,7 @@ from functools import partial
 
 from ..plan.render.files import is_line
 from ..spec.container import ContainerConfig, Port, map_texts, merge_configs
-from ..spec.run_options import parse_size
+from ..spec.run_options import parse_seconds, parse_size
 from ..spec.service import PORT, Service
 from . import jobs, keys, options
 from .mounts import Mounts
@@ -34,6 +34,8 @@ _NAMESPACES = {"network_mode": "network", "pid": "pid", "ipc": "ipc"}
 # between two health checks, and for one, where a file says nothing; role service itself takes 5
 _DOCKERS_SECONDS = 30
 _DOCKERS_RETRIES = 3
+#: With 0 the engine takes the image's value, or its own; ``health`` alone would give the defaults of role service.
+_TIMING_OF_IMAGE = ContainerConfig(health_interval=0, health_timeout=0, health_retries=0)
 # for a start where nothing else is said, and of these for the pull: docker's own times of a check leave so many
 _START_SECONDS = 300
 _PULL_SECONDS = 120
@@ -51,6 +53,8 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
     mode = str(deploy.get("mode") or "replicated")
     once = is_awaited or mode.endswith("-job")
     replicas = None if once or mode.startswith("global") else service.get("scale", deploy.get("replicas"))
+    if once and (asked := service.get("scale") or deploy.get("replicas") or 1) > 1:
+        report.warn(f"services.{name}.deploy.replicas", f"{asked} is ignored, as {name} runs only once: remove it")
     update = deploy.get("update_config") or {}
     parallel = update.get("parallelism")
     ports, spans, everywhere = _ports(name, service, once or mode.startswith("global"), report)
@@ -61,7 +65,10 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
         health = {"from_image": True}
     environment, secret = _environment(service)
     own = ContainerConfig(
+        container_name=f"{project.named(name)}-1" if once else None,  # its unit has no number
         ports=spans,
+        # The proxy publishes these, so the engine would not know them. Readers of its socket look for them there.
+        expose=sorted({str(entry["target"]) for entry in everywhere}),
         volumes=mounts.others,
         tmpfs=mounts.tmpfs,
         entrypoint=service.get("entrypoint"),
@@ -228,7 +235,7 @@ def _resources(service: Model) -> tuple[Description, ContainerConfig]:
 
 
 def _health(name: str, service: Model, report: Report) -> tuple[Description, ContainerConfig]:
-    """The health check, and what changes that of the image."""
+    """Return the key ``health``, and the exact timing of the check."""
     check: Model = service.get("healthcheck") or {}
     test = check.get("test") or []
     if test == ["CMD-SHELL", "NONE"]:
@@ -239,13 +246,15 @@ def _health(name: str, service: Model, report: Report) -> tuple[Description, Con
         return {}, ContainerConfig()
     if check.get("disable") or test in (["NONE"], ["CMD-SHELL", "NONE"]):
         return {}, ContainerConfig(health_test=("NONE",))
-    times = {key: options.seconds(check[key]) for key in ("interval", "timeout", "start_period") if check.get(key)}
-    retries = {"retries": check["retries"]} if check.get("retries") else {}
-    if test:
-        times = {"interval": _DOCKERS_SECONDS, "timeout": _DOCKERS_SECONDS, **times}
-        return {"command": test[1] if test[0] == "CMD-SHELL" else test[1:], **times, **retries}, ContainerConfig()
-    changes: Description = {f"health_{key}": value for key, value in {**times, **retries}.items()}
-    return {}, ContainerConfig(**changes)
+    times = check.keys() & {"interval", "timeout", "start_period", "start_interval"}
+    timing: Description = {f"health_{key}": parse_seconds(check[key].removeprefix("-")) for key in times}
+    config = ContainerConfig(health_retries=check.get("retries"), **timing)
+    if not test:
+        return {}, config
+    health = {"command": test[1] if test[0] == "CMD-SHELL" else test[1:]}
+    # an x-flotilla start_timeout must not end a start within this period
+    health |= {"start_period": options.seconds(check["start_period"])} if "start_period" in times else {}
+    return health, merge_configs(_TIMING_OF_IMAGE, config)
 
 
 def _start_timeout(service: Model) -> int | None:
@@ -270,7 +279,7 @@ def _restart(name: str, service: Model, once: bool, report: Report) -> str:
     if retries:
         sentence = f"the retry limit {retries} is ignored, so it restarts after every failure: write on-failure, or no"
         report.warn(f"services.{name}.restart", sentence)
-    if policy is not None and not restart:
+    if policy is not None:  # it wins over restart, as with docker compose
         restart = {"none": "no", "on-failure": "on-failure"}.get(policy.get("condition"), "always")
     if restart in ("always", "unless-stopped"):
         return "on-failure" if once else "always"
@@ -286,12 +295,14 @@ def _constraints(name: str, placement: Model, report: Report) -> Description:
         elif not _EVERYWHERE.fullmatch(text):
             hint = "label the machines (fleet_metadata), and write node.labels.KEY == VALUE"
             report.refuse(f"{path}.constraints", f'"{text}" is unsupported: {hint}')
-    spread = [str(entry.get("spread")) for entry in placement.get("preferences") or []][:1]
+    spread = [str(entry.get("spread")) for entry in placement.get("preferences") or []]
+    if spread[1:]:
+        report.warn(f"{path}.preferences", f"{spread[1]} is ignored, as only the first entry counts: remove the others")
     if spread and not spread[0].startswith("node.labels."):
         report.refuse(f"{path}.preferences", f'"{spread[0]}" is unsupported: write node.labels.KEY')
     constraints = {
         "metadata": metadata,
-        "spread_by": "".join(spread).removeprefix("node.labels."),
+        "spread_by": "".join(spread[:1]).removeprefix("node.labels."),
         "max_per_machine": int(placement.get("max_replicas_per_node") or 0),
     }
     return {key: value for key, value in constraints.items() if value}

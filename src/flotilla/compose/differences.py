@@ -29,7 +29,8 @@ def _texts(value: object) -> Iterator[str]:
 def _settings(service: Model, mounts: Mounts) -> str:
     """Return all that a service is told, in its keys and in its files."""
     contents = (one.read().decode(errors="replace") for entries in mounts.brought.trees.values() for one in entries)
-    return "\n".join([*_texts([service.get(key) for key in _SETTINGS]), *contents])
+    text = "\n".join([*_texts([service.get(key) for key in _SETTINGS]), *contents])
+    return re.sub(r'ipv[46]_address"?: *\S+', "", text)  # a mounted folder may hold the compose file itself
 
 
 def _holds(text: str, word: str) -> bool:
@@ -69,6 +70,22 @@ def _judge_swarm_keys(name: str, model: Model, report: Report) -> None:
         )
 
 
+def _judge_paths(name: str, service: Model, report: Report) -> None:
+    """Refuse paths that machines would not find, and warn of the lost options of anonymous volumes."""
+    for option in service.get("security_opt") or ():
+        if match := re.fullmatch("seccomp[=:](?!unconfined$|builtin$|/)(.+)", option):
+            hint = "put the profile on all machines, and give its absolute path"
+            report.refuse(f"services.{name}.security_opt", f"{match[1]} is not copied to the machines: {hint}")
+    for mount in service.get("volumes") or ():
+        if mount["type"] == "bind" and re.match("[A-Za-z]:/", mount.get("source") or ""):
+            hint = "give the volume a longer name"
+            report.refuse(f"services.{name}.volumes", f"docker compose reads {mount['source']} as a drive: {hint}")
+        has_options = mount.get("read_only") or (mount.get("volume") or {}).get("nocopy")
+        if mount["type"] == "volume" and not mount.get("source") and has_options:
+            sentence = f"read_only and nocopy are ignored for the anonymous volume at {mount['target']}: name it"
+            report.warn(f"services.{name}.volumes", sentence)
+
+
 def _ports(name: str, service: Model, report: Report) -> None:
     if service.get("network_mode") == "host" or (service.get("deploy") or {}).get("mode") == "global":
         return
@@ -95,4 +112,5 @@ def judge(project: Project, mounted: Mapping[str, Mounts], report: Report) -> No
         _fixed_addresses(name, project, mounted, report)
         if not networks.describe(name, project).get("internal"):  # else it publishes none
             _ports(name, service, report)
+        _judge_paths(name, service, report)
         _judge_swarm_keys(name, project.model, report)

@@ -14,11 +14,15 @@ class Key(t.NamedTuple):
 
     :ivar text: what becomes of it, in Markdown; of one that is refused, what to do instead
     :ivar option: the option of ``docker run`` that takes its value as it is, "" for none
+    :ivar ignored: whether it has no effect here, and gets a warning with ``text`` as the reason
+    :ivar harmless: the values for which such a key gets no warning, as they ask for what happens anyway
     """
 
     text: str = ""
     option: str = ""
     refused: bool = False
+    ignored: bool = False
+    harmless: tuple[object, ...] = ()
 
 
 def _option(name: str, text: str = "") -> Key:
@@ -29,6 +33,14 @@ def _refused(hint: str) -> Key:
     return Key(hint, refused=True)
 
 
+def _ignored(reason: str, *harmless: object) -> Key:
+    return Key(reason, ignored=True, harmless=({}, *harmless))
+
+
+_ONE_BRIDGE = "all networks share one bridge of the cluster"
+_NO_LABELS = _ignored("volumes get no labels")
+_NO_DRIVER_OPTIONS = _ignored("the driver gets no options")
+_ROLLED_BACK = "a release in which a replica fails is rolled back as a whole"
 _RESOLVED = Key("docker compose resolves it")
 _WINDOWS = _refused("remove it (Windows only)")
 _HOOK = _refused("move the command to the image's entrypoint, or to a separate service that others depend on")
@@ -78,7 +90,12 @@ KEYS: dict[str, Key] = {
     "jobs.*": Key("a service with `schedule`. Runs that are missed are skipped, and none begins beside another one"),
     "models.*": _refused("run the model as a service"),
     "networks.*": Key("its services reach one another by name, at any port and from any machine; others do not"),
-    "networks.*.driver": Key("no effect. `macvlan` and `ipvlan` are refused"),
+    "networks.*.attachable": Key("no effect: only services and `flotilla run` join a network"),
+    "networks.*.driver": Key("`bridge` or `overlay`. `macvlan` and `ipvlan` are refused, and others get a warning"),
+    "networks.*.driver_opts": _ignored(_ONE_BRIDGE),
+    "networks.*.enable_ipv4": _ignored("containers always have IPv4", True),
+    "networks.*.ipam.driver": _ignored("containers have addresses of the cluster", "default"),
+    "networks.*.labels": _ignored(_ONE_BRIDGE),
     "networks.*.enable_ipv6": Key("no effect, with a warning: containers have IPv4 only"),
     "networks.*.external": Key("connects the applications that name it. It need not be created"),
     "networks.*.internal": Key("a service that is in no other network reaches nothing outside, and publishes no port"),
@@ -91,7 +108,7 @@ KEYS: dict[str, Key] = {
     "volumes.*.external": Key(
         "refused at the first deployment unless a machine has the volume; the service goes there"
     ),
-    "volumes.*.labels": Key("no effect"),
+    "volumes.*.labels": _NO_LABELS,
     "configs.*": Key("a read-only file: `content`, `file` or `environment`"),
     "configs.*.external": _refused("use `file`, `content` or `environment`"),
     "configs.*.labels": Key("no effect"),
@@ -101,7 +118,7 @@ KEYS: dict[str, Key] = {
     "secrets.*.external": _refused("use `file` or `environment`"),
     "secrets.*.labels": Key("no effect"),
     "secrets.*.template_driver": _refused("provide the rendered content instead"),
-    "services.*.annotations": _option("--annotation", "with docker 25 or newer"),
+    "services.*.annotations": _option("--annotation", "with docker 24 or podman 5"),
     "services.*.attach": Key("no effect: `fleetctl journal` shows the output of containers"),
     "services.*.blkio_config.weight": _option("--blkio-weight"),
     "services.*.blkio_config.weight_device": _option("--blkio-weight-device"),
@@ -128,9 +145,8 @@ KEYS: dict[str, Key] = {
     "services.*.cpus": Key("`docker run --cpus`"),
     "services.*.cpuset": _option("--cpuset-cpus"),
     "services.*.credential_spec": _WINDOWS,
-    "services.*.depends_on": Key(
-        "`after`: the other one is up, or healthy if it has a health check. `restart` has no effect"
-    ),
+    "services.*.depends_on": Key("`after`: the other one is up, or healthy if it has a health check"),
+    "services.*.depends_on.*.restart": _ignored("it keeps running while the other one is updated", False),
     "services.*.depends_on.*.condition": Key("`service_completed_successfully` makes the other one run `once`"),
     "services.*.deploy.endpoint_mode": Key("`dnsrr` is refused: `tasks.NAME` has the addresses of all replicas"),
     "services.*.deploy.labels": _option("--label"),
@@ -145,12 +161,18 @@ KEYS: dict[str, Key] = {
     "services.*.deploy.resources.limits": Key("`docker run --memory`, `--cpus` and `--pids-limit`"),
     "services.*.deploy.resources.reservations": Key("`resources`: fleet reserves it"),
     "services.*.deploy.resources.reservations.devices": Key("`docker run --gpus`"),
+    "services.*.deploy.resources.reservations.devices.options": _NO_DRIVER_OPTIONS,
     "services.*.deploy.resources.reservations.generic_resources": _refused(
         "label the machines that have the resource, and require the label in `deploy.placement.constraints`"
     ),
-    "services.*.deploy.restart_policy": Key("`condition` is `restart`. The rest has no effect: systemd never gives up"),
-    "services.*.deploy.rollback_config": Key("no effect: a failed deployment is rolled back as a whole"),
-    "services.*.deploy.update_config": Key("no effect: each replica is up before the next one is updated"),
+    "services.*.deploy.restart_policy": Key("`condition` is `restart`"),
+    "services.*.deploy.restart_policy.delay": _ignored("the pause grows from a second to half a minute"),
+    "services.*.deploy.restart_policy.max_attempts": _ignored("systemd never gives up", 0),
+    "services.*.deploy.restart_policy.window": _ignored("systemd never gives up"),
+    "services.*.deploy.rollback_config": _ignored(_ROLLED_BACK),
+    "services.*.deploy.update_config.delay": _ignored("the next replica is updated as soon as one is up", "0s"),
+    "services.*.deploy.update_config.failure_action": _ignored(_ROLLED_BACK, "rollback"),
+    "services.*.deploy.update_config.max_failure_ratio": _ignored(_ROLLED_BACK, 0),
     "services.*.deploy.update_config.monitor": Key("`monitor`"),
     "services.*.deploy.update_config.order": Key("`update_order`: see [updates](replicas.md#updates)"),
     "services.*.deploy.update_config.parallelism": Key("`parallel`"),
@@ -171,10 +193,13 @@ KEYS: dict[str, Key] = {
     ),
     "services.*.extra_hosts": _option("--add-host"),
     "services.*.gpus": _option("--gpus"),
+    "services.*.gpus.options": _NO_DRIVER_OPTIONS,
     "services.*.group_add": _option("--group-add"),
     "services.*.healthcheck": Key("`health`. `CMD` needs no shell in the image"),
     "services.*.healthcheck.disable": Key("`docker run --no-healthcheck`"),
-    "services.*.healthcheck.start_interval": Key("no effect: until a check has passed, it runs every five seconds"),
+    "services.*.healthcheck.start_interval": Key(
+        "with docker 25. With any engine a check runs at least every five seconds until it has passed"
+    ),
     "services.*.healthcheck.start_period": Key("part of `health`; `start_timeout` grows with it"),
     "services.*.hostname": _option("--hostname", "and a further name for other services"),
     "services.*.image": Key("`image`; that of another service with `build` is the one that is built"),
@@ -204,6 +229,7 @@ KEYS: dict[str, Key] = {
     "services.*.networks.*.ipv6_address": _ADDRESS,
     "services.*.networks.*.link_local_ips": _refused("remove it, and use the service's name in place of the address"),
     "services.*.networks.*.mac_address": _refused("set `mac_address` on the service itself"),
+    "services.*.networks.*.use_service_name_alias": _ignored("a service has its name in all its networks", True),
     "services.*.oom_kill_disable": _option("--oom-kill-disable"),
     "services.*.oom_score_adj": _option("--oom-score-adj"),
     "services.*.pid": _option("--pid", "`service:NAME` is `namespaces`"),
@@ -222,7 +248,7 @@ KEYS: dict[str, Key] = {
     "services.*.pull_policy": Key(
         "`pull`; what asks for a pull at times is `always`; `build` builds at each deployment"
     ),
-    "services.*.pull_refresh_after": Key("no effect"),
+    "services.*.pull_refresh_after": _ignored("only `pull_policy` decides when an image is pulled"),
     "services.*.read_only": _option("--read-only"),
     "services.*.restart": Key(
         "`restart`. Without it, what has `ports`, `expose`, or a health check and no `command`, runs `always`,"
@@ -232,7 +258,7 @@ KEYS: dict[str, Key] = {
     "services.*.runtime": _option("--runtime"),
     "services.*.scale": Key("`replicas`"),
     "services.*.secrets": Key("[read-only files](project-files.md#configs-and-secrets)"),
-    "services.*.security_opt": _option("--security-opt"),
+    "services.*.security_opt": _option("--security-opt", "a seccomp profile is an absolute path on the machines"),
     "services.*.shm_size": _option("--shm-size"),
     "services.*.stdin_open": _option("--interactive"),
     "services.*.stop_grace_period": Key("`stop_timeout`"),
@@ -254,7 +280,7 @@ KEYS: dict[str, Key] = {
     "services.*.volumes.bind.recursive": _refused("remove it"),
     "services.*.volumes.consistency": Key("no effect"),
     "services.*.volumes.image": _refused("copy the files into the service's image with `build`"),
-    "services.*.volumes.volume.labels": Key("no effect"),
+    "services.*.volumes.volume.labels": _NO_LABELS,
     "services.*.volumes.volume.subpath": _refused("mount the whole volume, or use two"),
     "services.*.volumes_from": _refused("give both services the same `volumes`"),
     "services.*.working_dir": _option("--workdir"),
@@ -284,7 +310,8 @@ def places(value: t.Any, path: str = "", pattern: str = "") -> t.Iterator[Place]
     """Yield each value that is set in a model, with its path and the entry of ``KEYS`` that covers it."""
     if value is None or pattern.rpartition(".")[2].startswith("x-"):
         return
-    if pattern in KEYS or pattern not in _ABOVE:
+    # an option takes its key's value as a whole
+    if pattern in KEYS or not (pattern in _ABOVE or KEYS.get(above(pattern), Key()).option):
         yield Place(path, above(pattern), value)
     if pattern not in _ABOVE:
         return

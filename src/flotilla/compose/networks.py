@@ -55,6 +55,8 @@ def judge(project: Project, existing: Collection[str], report: Report) -> None:
         if network.get("driver") in _OF_A_SEGMENT:
             hint = "publish ports, or use network_mode host"
             report.refuse(f"{path}.driver", f"{network['driver']} is unsupported in a cluster: {hint}")
+        elif network.get("driver") not in (None, "bridge", "overlay"):
+            report.warn(f"{path}.driver", f"{network['driver']} is ignored, as the cluster has its own: remove it")
         if network.get("external") and cluster_name(project, key) not in existing:
             hint = "it connects those that the cluster runs, and no other containers"
             report.warn(f"{path}.external", f"no other application is in {cluster_name(project, key)} yet: {hint}")

@@ -97,7 +97,7 @@ class Compose:
             env=self._environment,
             capture_output=True,
             text=True,
-            check=False,
+            check=False,  # its message becomes a ComposeError below
             timeout=_SECONDS,
         )
         lines = re.sub(r"\x1b\[[0-9;]*m", "", process.stderr).strip().splitlines()
@@ -124,6 +124,7 @@ class Compose:
         required = {use.name for use in uses if "?" in use.operator} - {use.name for use in uses if use.counts}
         self._environment |= dict.fromkeys(required, _UNUSED)
         model, warnings = self._read_files()
+        self._restore_letter_volumes(model)
         if required and _UNUSED in json.dumps(model):  # as by "environment: [NAME]"
             raise ComposeError(f"{', '.join(sorted(required))} is required: {_HINTS['is missing a value']}")
         unneeded = {use.name for use in uses if not use.counts} - {
@@ -140,6 +141,15 @@ class Compose:
                 raise
         self._program = newer
         return self._config(self._words)
+
+    def _restore_letter_volumes(self, model: dict[str, t.Any]) -> None:
+        """Add to a model the definitions of the volumes whose names have one letter."""
+        mounts = (one for service in (model.get("services") or {}).values() for one in service.get("volumes") or ())
+        if letters := {one["target"][0] for one in mounts if re.match("[A-Za-z]:/", one.get("target", ""))}:
+            # docker compose takes "d:/data" for a path of Windows, and then drops the volume d as unused
+            uses = [{"type": "volume", "source": letter, "target": f"/{letter}"} for letter in letters]
+            user = {"services": {"_letters": {"image": "a", "volumes": uses}}, "volumes": {one: {} for one in letters}}
+            model["volumes"] = self._config([*self._words, "--file=-"], json.dumps(user))[0]["volumes"]
 
     def variables(self, names: t.Iterable[str], project: str) -> dict[str, str]:
         """Return the values of those of these variables that the environment or .env has. Raises ComposeError."""

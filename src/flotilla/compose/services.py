@@ -105,7 +105,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     _wait_for_guests(services, drafts)
     others = published.Others(known.published, known.listening)
     proxies = published.proxies(project, drafts, sites, known.taken, others, report)
-    _keep_together(drafts, mounted, known, report)
+    groups = _keep_together(drafts, mounted, known, report)
     for name, draft in drafts.items():
         secret_arguments.hide(name, draft, project, source)
         if draft["health"] or ({*draft["announce"]} <= {*draft["wait_for_ports"]} and not draft["namespaces"]):
@@ -113,6 +113,8 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     secret_arguments.warn_of_visible_variables(OURS, ours, report)
     configs = {draft["name"]: draft.pop("config") for draft in drafts.values()}
     extension.merge_section(ours, drafts)
+    for first, members in groups:
+        _pin_group(first, {name: drafts[name]["constraints"] for name in sorted(members)}, report)
     for name, draft in drafts.items():
         _name_concurrent_volumes(services[name], draft, mounted[name])
     described = [
@@ -150,6 +152,14 @@ def unknown_keys(source: Source, said: str) -> list[str]:
     return report.errors
 
 
+def _is_ignored(place: keys.Place, source: Source) -> bool:
+    """Whether a value asks for something that does not happen."""
+    key = keys.KEYS[place.key]
+    # docker compose itself adds depends_on with restart for links and shared namespaces
+    is_written = ".depends_on." not in place.key or source.values(*place.path.split("."))
+    return bool(key.ignored and place.value not in key.harmless and is_written)
+
+
 def _judge(project: Project, report: Report) -> None:
     """Refuse what has no counterpart, and tell what has another meaning than it looks like."""
     model = project.model
@@ -159,6 +169,8 @@ def _judge(project: Project, report: Report) -> None:
         elif keys.KEYS[place.key].refused:
             hint = keys.KEYS[place.key].text.replace("`", "")
             report.refuse(place.path, f"unsupported in a cluster: {hint}")
+        elif _is_ignored(place, report.source):
+            report.warn(place.path, f"ignored, as {keys.KEYS[place.key].text.replace('`', '')}: remove it")
     for name, service in model["services"].items():
         for key, sentence in report.source.changes(name, service, project.filled):
             report.warn(f"services.{name}.{key}", sentence)
@@ -263,10 +275,13 @@ def _sharing_groups(drafts: Model, data: t.Mapping[str, set[str]]) -> list[set[s
     return [members for members, _volumes in groups]
 
 
-def _keep_together(drafts: Model, mounted: t.Mapping[str, mounts.Mounts], known: Known, report: Report) -> None:
+def _keep_together(
+    drafts: Model, mounted: t.Mapping[str, mounts.Mounts], known: Known, report: Report
+) -> list[tuple[str, set[str]]]:
     """Keep those services on one machine that share data, a namespace or the engine's socket.
 
-    Of these one chooses the machine: the one that did so before, or that is started first.
+    Of these one chooses the machine: the one that did so before, or that is started first. Returns that one
+    and all members of each group.
     """
     data = {name: mount.data for name, mount in mounted.items()}
     outlines = {name: container.outline(draft) for name, draft in drafts.items()}
@@ -295,3 +310,22 @@ def _keep_together(drafts: Model, mounted: t.Mapping[str, mounts.Mounts], known:
         if any(volume.startswith("/var/lib/docker/containers") for volume in draft["volumes"]):
             hint = "read them by the engine's socket, or give services a logging.driver of json-file"
             report.warn(f"services.{name}.volumes", f"containers write to the journal, and to no files there: {hint}")
+    return groups
+
+
+def _pin_group(first: str, constraints: Model, report: Report) -> None:
+    """Move the ``machine_id`` of a group's members to the first one, which the others follow."""
+    valid = {name: one for name, one in constraints.items() if isinstance(one, dict)}  # other types are refused later
+    pins = {name: one.pop("machine_id") for name, one in valid.items() if isinstance(one.get("machine_id"), str)}
+    if not pins or first not in valid:
+        return
+    chosen = max(pins, key=lambda name: len(pins[name]))  # each may be a prefix
+    valid[first]["machine_id"] = pins[chosen]
+    if not report.source.values(OURS, first, "constraints", "machine_of"):
+        valid[first].pop("machine_of", None)  # that of another application's reader of the socket
+    for name in (name for name, pin in pins.items() if not pins[chosen].startswith(pin)):
+        report.refuse(
+            f"{OURS}.{name}.constraints.machine_id",
+            f"is {pins[name]}, but {chosen} asks for {pins[chosen]}, and shared data, a namespace or the engine's"
+            " socket keep both on one machine: give them the same",
+        )

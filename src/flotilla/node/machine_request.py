@@ -71,6 +71,12 @@ def _list_resources(_context: Context, call: calls.ListResources) -> calls.Resou
     return replace(found, volumes=(*found.volumes, *(path for path in call.folders if not Storage(path).is_empty())))
 
 
+def _identify_engine(_context: Context, _call: calls.IdentifyEngine) -> calls.EngineVersion:
+    known = json.loads(output("docker", "version", "--format={{json .}}"))
+    server = known.get("Server")  # podman's command needs none
+    return calls.EngineVersion("docker" if server else "podman", (server or known["Client"])["Version"])
+
+
 def _resolves(host: str) -> bool:
     try:
         return bool(socket.getaddrinfo(host, None))
@@ -247,6 +253,7 @@ HANDLERS: Mapping[type[Call[Any]], Callable[[Context, Any], object]] = {
     calls.ListOutdatedUnits: _list_outdated_units,
     calls.ListResources: _list_resources,
     calls.FindUnknownHosts: _find_unknown_hosts,
+    calls.IdentifyEngine: _identify_engine,
     calls.ProbeFirewall: _probe_firewall,
     calls.CheckFloatingAddresses: _check_floating_addresses,
     calls.CheckLego: _check_lego,

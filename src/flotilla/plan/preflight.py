@@ -7,15 +7,22 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ..common.machine_calls import CheckFloatingAddresses, CheckLego, FindUnknownHosts, ListResources, ProbeFirewall
+from ..common.machine_calls import (
+    CheckFloatingAddresses,
+    CheckLego,
+    FindUnknownHosts,
+    IdentifyEngine,
+    ListResources,
+    ProbeFirewall,
+)
 from ..common.machine_requests import MachineReport, MachineRequest
 from ..common.network import BRIDGE, RESOLVER_PORT, has_metadata
 from ..common.releases import ClusterState, Release
 from ..common.unit.name import expand
 from ..common.volumes import is_folder
-from ..spec import proxy
+from ..spec import engines, proxy
 from ..spec.deployment import Deployment
-from . import ports
+from . import data, ports
 from .release import ReleasePlan, https_hosts
 
 
@@ -54,6 +61,23 @@ def _of_proxies(deployment: Deployment, state: ClusterState, reports: Sequence[M
             yield f"{', '.join(lacking)} lacks keepalived: add it to bootstrap_extra_packages, and run site.yml"
 
 
+def _judge_engines(deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport]) -> Iterator[str]:
+    """Yield an error for each service that may be placed on a machine whose engine would ignore some of its keys."""
+    metadata = {machine.id: machine.metadata for machine in state.machines}
+    group_of = {one.name: group for group in data.groups(deployment.services) for one in group}
+    for service in deployment.services:
+        limits = [one.constraints for one in group_of.get(service.name, [service])]
+        for report in reports:
+            engine, own = report.get(IdentifyEngine), metadata.get(report.machine, {})
+            fits = (report.machine.startswith(one.machine_id) and has_metadata(own, one.metadata) for one in limits)
+            if (ignored := engines.list_ignored(service.config, engine)) and all(fits):
+                yield (
+                    f"service {service.name} may run on {report.name}, whose {engine.name} {engine.version} ignores"
+                    f" {' and '.join(ignored)}: remove that, or keep the service off such machines with constraints"
+                )
+                break
+
+
 def request_for(
     deployment: Deployment, plan: ReleasePlan, state: ClusterState, probe_image: str
 ) -> MachineRequest | None:
@@ -73,11 +97,13 @@ def request_for(
     new_ports = {route.port for route in release.network.routes} - {route.port for route in release.undo_network.routes}
     addresses, providers = _new_settings(deployment, state)
     of_proxies = sites or new_ports or addresses or providers
-    if not (of_proxies or any(grown) or (plan.unknown_data and plan.changes)):
+    needs_engine = plan.changes and any(engines.list_engine_dependent(one.config) for one in deployment.services)
+    if not (of_proxies or needs_engine or any(grown) or (plan.unknown_data and plan.changes)):
         return None
     folders = tuple(filter(is_folder, plan.unknown_data))
     return MachineRequest.of(
         ListResources(folders),
+        *([IdentifyEngine()] if needs_engine else []),
         *([FindUnknownHosts(tuple(sites))] if sites else []),
         *([CheckLego(providers)] if sites or providers else []),
         *([CheckFloatingAddresses(addresses)] if addresses else []),
@@ -132,6 +158,7 @@ def errors(
     return [
         *(error for report in answers for error in _of_machine(report, packages, needed)),
         *ports.in_use(deployment, state, reports),
+        *_judge_engines(deployment, state, answers),
         *_of_proxies(deployment, state, answers),
         *(
             f"{site} has no address in DNS: point its DNS records at the machines of the proxy"

@@ -114,6 +114,11 @@ def _constraint_errors(constraints: Constraints) -> list[str]:
         for key, word in words
         if not word.isprintable() or word.endswith("\\")
     ]
+    errors += [
+        f"constraints.machine_id and constraints.{key} are mutually exclusive: remove one of them"
+        for key in ("machine_of", "conflicts")
+        if constraints.machine_id and getattr(constraints, key)
+    ]
     return errors + _metadata_errors("constraints.metadata", constraints.metadata)
 
 

@@ -13,6 +13,11 @@ from .service import Service
 KINDS = ("network", "pid", "ipc")
 
 
+def _is_placed_otherwise(service: Service, owner: Service) -> bool:
+    """Whether a service gets to the machine of its namespace's owner without following that."""
+    return bool(owner.is_global or service.constraints.machine_of or owner.constraints.machine_of == service.unit("1"))
+
+
 def _errors(service: Service, owner: Service | None) -> Iterator[str]:
     if unknown := sorted(map(str, service.namespaces.keys() - KINDS)):
         yield f"namespaces has the key {unknown[0]}: give {', '.join(KINDS)}"
@@ -22,6 +27,10 @@ def _errors(service: Service, owner: Service | None) -> Iterator[str]:
         yield f'it shares a namespace with "{service.joins}": name a service of this deployment that runs all the time'
     elif service.is_global and not owner.is_global:
         yield f"it runs on each machine, and {owner.name}, whose namespace it shares, does not: make both global"
+    elif not _is_placed_otherwise(service, owner) and not owner.constraints.machine_id.startswith(
+        service.constraints.machine_id
+    ):
+        yield f"it runs beside {owner.name}, whose namespace it shares: give constraints.machine_id to that service"
     if "network" in service.namespaces and (service.ports or service.announce or service.uses or service.networks):
         yield f"it shares the network of {service.joins}: give ports, announce, networks and uses to that service"
 
@@ -49,6 +58,6 @@ def resolve(service: Service, services: Sequence[Service]) -> Service:
     if owner is None:
         return replace(service, joined_by=joined_by or ())
     constraints = service.constraints
-    if not (owner.is_global or constraints.machine_of or owner.constraints.machine_of == service.unit("1")):
-        constraints = replace(constraints, machine_of=owner.unit("1"), sticky=None)
+    if not _is_placed_otherwise(service, owner):
+        constraints = replace(constraints, machine_of=owner.unit("1"), machine_id="", sticky=None)
     return replace(service, constraints=constraints, namespace_unit=owner.unit("1"), joined_by=joined_by or ())

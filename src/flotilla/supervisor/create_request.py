@@ -8,8 +8,10 @@ The source is docker's Engine API 1.41 and later. findings/README.md has where p
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any
 
 from ..common.network import ENGINE_NETWORK
@@ -80,6 +82,12 @@ _DISK_LIMITS = {
     "device_write_bps": ("BlkioDeviceWriteBps", "Rate"),
     "device_write_iops": ("BlkioDeviceWriteIOps", "Rate"),
 }
+_HEALTH_TIMES = {
+    "health_interval": "Interval",
+    "health_start_interval": "StartInterval",
+    "health_start_period": "StartPeriod",
+    "health_timeout": "Timeout",
+}
 #: docker's clients, and not its daemon, know this security option.
 _UNMASKED = re.compile("systempaths[=:]unconfined")
 
@@ -142,14 +150,21 @@ def _build_host_config(config: ContainerConfig, is_podman: bool) -> Json:
 
 
 def _build_health_check(config: ContainerConfig) -> Json:
-    seconds = {
-        "Interval": config.health_interval,
-        "Timeout": config.health_timeout,
-        "StartPeriod": config.health_start_period,
-        "StartInterval": config.health_start_interval,
-    }
-    times = {key: _to_billionths(value) for key, value in seconds.items()}
-    return _drop_unset({"Test": config.health_test, "Retries": config.health_retries, **times})
+    times = {name: _to_billionths(getattr(config, field) or None) for field, name in _HEALTH_TIMES.items()}
+    return _drop_unset({"Test": config.health_test, "Retries": config.health_retries or None, **times})
+
+
+def changes_health_check(config: ContainerConfig) -> bool:
+    """Whether a configuration sets any part of a health check, and does not disable it."""
+    return bool(_build_health_check(config)) and tuple(config.health_test or ()) != ("NONE",)
+
+
+def inherit_health_check(config: ContainerConfig, of_image: Json) -> ContainerConfig:
+    """Return a configuration in which the image's check fills the gaps: docker does that, and podman does not."""
+    check = of_image | _build_health_check(config)
+    times: Json = {field: check.get(name, 0) / 1e9 for field, name in _HEALTH_TIMES.items()}
+    times["health_timeout"] = math.ceil(times["health_timeout"])  # podman refuses less than a second
+    return replace(config, health_test=check.get("Test"), health_retries=check.get("Retries"), **times)
 
 
 def build_endpoint(address: str, mac_address: str | None) -> Json:

@@ -16,6 +16,7 @@ from urllib.parse import quote
 
 import aiohttp
 
+from ..common.machine_calls import EngineVersion
 from ..common.network import BRIDGE, ENGINE_NETWORK, GATEWAY_MODE, MESH, Peer
 from ..fleetd.host.docker_api import SOCKET, is_podman
 from ..spec.container import Mount
@@ -156,6 +157,17 @@ class Engine:
             return ""
         wanted = (platform or "").replace("x86_64", "amd64").replace("aarch64", "arm64").split("/")[1:2]
         return _pick(known, "Id") if not wanted or wanted == [_pick(known, "Architecture")] else ""
+
+    async def identify(self) -> EngineVersion:
+        """Return which engine it is."""
+        return EngineVersion(
+            "podman" if is_podman() else "docker", _pick(await self._ask("GET", "/version"), "Version")
+        )
+
+    async def read_health_check(self, image: str) -> Json:
+        """Return an image's own health check, which is empty if it has none. Only podman answers this request."""
+        known = await self._ask("GET", f"/v4.0.0/libpod/images/{quote(image)}/json")
+        return dict(known.get("Healthcheck") or {}) if isinstance(known, dict) else {}
 
     async def provide_volume(self, mount: Mount) -> str:
         """Create the volume of a mount unless it exists, and return its folder."""

@@ -18,11 +18,12 @@ from typing import Protocol
 
 from ..fleetd.host.docker_api import is_podman
 from ..node import required_volumes
+from ..spec import engines
 from ..spec.container import ContainerConfig, Mount, merge_configs
 from ..spec.replica import OneOff, ReplicaSpec
 from . import host, resolve
 from .containers import FEW, Containers
-from .create_request import Json, build_endpoint, build_request
+from .create_request import Json, build_endpoint, build_request, changes_health_check, inherit_health_check
 from .engine import Engine, RefusalError
 from .file_manager import FileManager
 from .images import Images
@@ -32,8 +33,6 @@ from .network.leases import derive_mac
 log = logging.getLogger(__name__)
 #: Seconds for which one request to create or start keeps others waiting.
 TURN_SECONDS = 3.0
-#: What podman's API accepts and ignores.
-NOT_IN_PODMAN = ("cgroup", "cpu_rt_period", "cpu_rt_runtime", "domainname", "gpus", "runtime")
 
 
 class Network(Protocol):
@@ -80,9 +79,7 @@ def read_spec(path: str) -> ReplicaSpec:
 
 
 def _judge_created(spec: ReplicaSpec, created: Inspection) -> str:
-    """Return an error if a container lacks the annotations or the health check that it is to have, else ""."""
-    if spec.config.annotations and not created.has_annotations:
-        return "this version of the container engine ignores annotations: remove the key, or upgrade the engine"
+    """Return an error if a container lacks the health check that it is to have, else ""."""
     kind, *words = spec.config.health_test or [""]
     if kind == "CMD" and created.health_command != tuple(words):
         return "the container engine has changed the words of its health check: give it as one text (CMD-SHELL)"
@@ -121,8 +118,10 @@ class Factory:
         sources = [one.source for one in spec.config.volumes]
         if sources and (refusal := await asyncio.to_thread(required_volumes.find_refusal, unit, sources, host.locate)):
             raise OSError(refusal)
-        if is_podman() and (ignored := [key for key in NOT_IN_PODMAN if getattr(spec.config, key)]):
-            raise OSError(f"podman's API ignores {ignored[0]}: remove the key, or use a machine with docker")
+        if engines.list_engine_dependent(spec.config):  # the machine may have joined after the release's preflight
+            engine = await self.engine.identify()
+            if ignored := engines.list_ignored(spec.config, engine):
+                raise OSError(f"{engine.name} {engine.version} ignores {ignored[0]}: remove it, or use another machine")
         return Wanted(unit, spec, hashlib.sha256(spec.to_json().encode()).hexdigest())
 
     async def deliver_again(self, path: str, unit: str) -> Sequence[str]:
@@ -179,6 +178,8 @@ class Factory:
         labels = {UNIT_LABEL: wanted.unit, NAME_LABEL: name, DIGEST_LABEL: wanted.digest}
         own = ContainerConfig(labels={**labels, "flotilla.service": spec.service})
         config = merge_configs(spec.config, own, resolve.choose_logging(spec.config, spec.name, wanted.unit))
+        if changes_health_check(config) and is_podman():
+            config = inherit_health_check(config, await self.engine.read_health_check(image))
         body = await self._build_body(replace(spec, config=config), image, wanted.unit)
         created = await self._create(name + suffix, body, config.platform)
         kind, *words = config.health_test or [""]
@@ -201,7 +202,8 @@ class Factory:
         mounts = await self._provide_mounts(spec)
         own = await asyncio.to_thread(resolve.apply_client_settings, spec.config)
         joined = await self.network.join(spec.service, unit, spec.network_mode)
-        by_target = {one.target: resolve.relabel(one) for one in (*joined.volumes, *mounts)}
+        of_network = (replace(one, read_only=one.read_only or bool(own.read_only)) for one in joined.volumes)
+        by_target = {one.target: resolve.relabel(one) for one in (*of_network, *mounts)}
         config = replace(
             merge_configs(joined, own),
             labels={**own.labels, **joined.labels, "flotilla": ""},

@@ -57,7 +57,6 @@ class Inspection:
     hostname: str = ""
     address: str = ""
     has_terminal: bool = False
-    has_annotations: bool = False
     log_driver: str = ""
     stop_signal: int = signal.SIGTERM
     stop_timeout: int = 10
@@ -128,7 +127,6 @@ def _parse(known: Mapping[str, Any]) -> Inspection:
         hostname=config.get("Hostname") or "",
         address=attached.get("IPAddress") or "",
         has_terminal=bool(config.get("Tty")),
-        has_annotations=bool((known.get("HostConfig") or {}).get("Annotations")),
         log_driver=((known.get("HostConfig") or {}).get("LogConfig") or {}).get("Type") or "",
         stop_signal=_parse_signal(config.get("StopSignal")),
         stop_timeout=10 if config.get("StopTimeout") is None else int(config["StopTimeout"]),

@@ -158,7 +158,9 @@ services:
 """
     plan = files.read(text)
     assert plan.services[0]["ports"] == ["443/tcp", "127.0.0.1:90:90/udp", "71:70"]
-    assert plan.describe("a")["config"] == ContainerConfig(ports=(Port(80, 8080, last_choice=8082),))
+    assert plan.describe("a")["config"] == ContainerConfig(
+        ports=(Port(80, 8080, last_choice=8082),), expose=("3000", "3001")
+    )
     assert plan.services[0]["announce"] == [3000, 3001]
     listen = [
         {"service": "shop-a", "mode": "tcp", "port": 3000},
@@ -418,12 +420,15 @@ def leaves(schema: dict[str, Any], root: dict[str, Any], path: str = "", seen: t
 WITH_THE_ROW_ABOVE = {
     "configs.*": "content environment file name",
     "networks.*": "attachable driver_opts enable_ipv4 labels name",
+    "networks.*.ipam": "config options",
     "secrets.*": "driver_opts environment file name",
     "volumes.*": "name",
     "services.*.build": "dockerfile dockerfile_inline",
-    "services.*.depends_on.*": "required restart",
+    "services.*.depends_on.*": "required",
     "services.*.deploy.resources.reservations": "cpus memory",
-    "services.*.deploy.update_config": "delay failure_action max_failure_ratio monitor order",
+    "services.*.deploy.resources.reservations.devices": "capabilities count device_ids driver",
+    "services.*.deploy.restart_policy": "condition",
+    "services.*.gpus": "capabilities count device_ids driver",
     "services.*.healthcheck": "interval retries test timeout",
     "services.*.networks.*": "gw_priority priority",
     "services.*.ports": "app_protocol host_ip name protocol published target",

@@ -52,6 +52,11 @@ def test_a_service_gets_the_image_that_another_one_builds(files: Files) -> None:
     assert {unit["name"][:6] for unit in planned.units if "=built-image." in unit["content"]} == {"shop-a", "shop-b"}
 
 
+def test_a_mounted_compose_file_tells_nobody_a_fixed_address(files: Files) -> None:
+    fixed = {"networks": {"default": {"ipv4_address": "192.0.2.4"}}, "volumes": [".:/etc/a"]}
+    assert files.read(text(SUBNET, a=fixed)).errors == []
+
+
 def test_a_fixed_address_that_nobody_is_told_is_ignored(files: Files) -> None:
     fixed = {"networks": {"default": {"ipv4_address": "192.0.2.4"}}}
     (warning,) = warnings(files.read(text(SUBNET, a=fixed, b={"environment": {"OTHER": "192.0.2.44"}})))

@@ -97,7 +97,10 @@ def test_keys_that_are_options_of_docker_run(service: Service, arguments: list[s
         ),
         ({"scale": 0}, {"replicas": 0}),
         ({"deploy": {"mode": "global"}}, {"global": True}),
-        ({"deploy": {"mode": "replicated-job", "replicas": 1}}, {"once": True, "restart": "no"}),
+        (
+            {"deploy": {"mode": "replicated-job", "replicas": 1}},
+            {"once": True, "restart": "no", "config": ContainerConfig(container_name="shop-a-1")},
+        ),
         ({"deploy": {"replicas": 4, "update_config": {"parallelism": 0}}}, {"replicas": 4, "parallel": 4}),
         (
             {"deploy": {"resources": {"limits": {"memory": "9"}, "reservations": {"memory": "5", "cpus": 0.5}}}},
@@ -121,18 +124,25 @@ def test_keys_that_are_options_of_docker_run(service: Service, arguments: list[s
         ({"restart": "unless-stopped"}, {"restart": "always"}),
         ({"restart": "on-failure:3"}, {"restart": "on-failure"}),
         ({"deploy": {"restart_policy": {"delay": "5s"}}}, {"restart": "always"}),
-        ({"deploy": {"restart_policy": {"condition": "none"}}}, {"restart": "no"}),
+        ({"restart": "always", "deploy": {"restart_policy": {"condition": "none"}}}, {"restart": "no"}),
         ({"stop_grace_period": "1m30s", "pull_policy": "daily"}, {"stop_timeout": 90, "pull": "always"}),
         (
             {"healthcheck": {"test": ["CMD", "x", "b c"], "interval": "500ms", "start_period": "1m"}},
             {
-                "health": {"command": ["x", "b c"], "interval": 1, "timeout": 30, "start_period": 60},
+                "health": {"command": ["x", "b c"], "start_period": 60},
+                "config": ContainerConfig(
+                    health_interval=0.5, health_timeout=0, health_retries=0, health_start_period=60
+                ),
                 "restart": "always",
             },
         ),
         (
             {"healthcheck": {"test": ["CMD-SHELL", "x || b"]}},
-            {"health": {"command": "x || b", "interval": 30, "timeout": 30}, "restart": "always"},
+            {
+                "health": {"command": "x || b"},
+                "config": ContainerConfig(health_interval=0, health_timeout=0, health_retries=0),
+                "restart": "always",
+            },
         ),
         (
             {"environment": {"A": "100%", "B": None, "C": "1%\n2"}},
