@@ -90,6 +90,7 @@ WITHOUT_SECRET = {
     *("constraints.machine_id", "constraints.machine_of", "ports", "schedule", "standby", "pull", "restart"),
     *("files.mode", "backup.times", "resources.memory", "listen.allow", "listen.address", "listen.mode", "listen.tls"),
     *("trusted_proxies", "floating.address", "acme.lego_sha256", "backup.keep", "update_order", "concurrent_volumes"),
+    "overwrite_files",
 }
 STREAMS = ("/events", "/records")
 

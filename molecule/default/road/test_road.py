@@ -16,6 +16,7 @@ import ssl
 import subprocess
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -74,9 +75,13 @@ def road(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Road]:
 
 
 def find_image(road: Road) -> str:
-    """Return the name of the image that the web servers run."""
-    (image,) = {one["image"] for one in road.list_replicas() if one["service"] == "web"}
-    return image
+    """Return the image that the web servers run, with the tag that stands for its content."""
+    webs = [one for one in road.list_replicas() if one["service"] == "web"]
+    names = {one["unit"].removesuffix(".service").replace("@", "-"): one["machine"] for one in webs}
+    (image,) = {
+        road.lab.on(host, f"docker inspect --format '{{{{.Config.Image}}}}' {name}") for name, host in names.items()
+    }
+    return image.strip()
 
 
 def list_units(road: Road) -> list[dict[str, str]]:
@@ -102,7 +107,10 @@ def test_every_machine_serves_https_and_has_the_built_image(road: Road) -> None:
             connection.request("GET", "/health", headers={"Host": DOMAIN})
             answer = connection.getresponse()
             assert (answer.status, answer.getheader("Location")) == (308, f"https://{DOMAIN}/health")
-        assert int(road.lab.on(host, f"docker image inspect --format '{{{{.Size}}}}' {image}")) > 150e6
+        # a machine that runs nothing of it gets its copy after the deployment
+        read_size = partial(road.lab.on, host, f"docker image inspect --format '{{{{.Size}}}}' {image}", check=False)
+        wait(f"the image on {host}", SECONDS, lambda read_size=read_size: read_size().strip())
+        assert int(read_size()) > 150e6
 
 
 def test_the_playbook_changes_nothing_after_the_command_and_no_password_can_be_read(road: Road) -> None:

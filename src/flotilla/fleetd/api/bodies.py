@@ -59,12 +59,17 @@ async def decode_body(request: web.Request, decode: Callable[[object], T]) -> T:
         return decode(await json_body(request))
 
 
+async def _read_chunk(request: web.Request) -> bytes:
+    async with asyncio.timeout(BODY_TIMEOUT):
+        return await request.content.readany()
+
+
 async def read_large_record(request: web.Request, kind: type[T], limit: int) -> T:
     """Return the dataclass in a body of up to ``limit`` bytes, which may take long on a slow line. Raises ApiError."""
     check_content_type(request)
     body = bytearray()
     try:
-        while chunk := await asyncio.wait_for(request.content.readany(), BODY_TIMEOUT):
+        while chunk := await _read_chunk(request):
             body += chunk
             if len(body) > limit:
                 raise ApiError(413, f"the body is larger than {limit} bytes")
