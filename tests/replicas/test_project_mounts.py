@@ -105,7 +105,7 @@ def test_edits_arrive_and_what_a_container_wrote_stays(project: Project) -> None
     assert project.inspect("shop-web-1")["State"]["Pid"] == pid
     project.write({"app.conf": "one\n"})
     assert "stops first" in project.up()
-    project.on("docker volume prune --force")
+    project.on("docker volume prune --force --all || docker volume prune --force")
     project.lab.stop(project.host)
     project.lab.revive()
     project.await_state("shop-web@1.service", "active")

@@ -15,9 +15,13 @@ from unittest import mock
 
 import pytest
 
+from flotilla.common.machine_calls import EngineVersion
 from flotilla.compose.trees import read_tree
+from flotilla.spec.container import ContainerConfig, Mount
 from flotilla.spec.project_files import FILE, FOLDER, ProjectFiles, Stat, pack
-from flotilla.supervisor import file_copies, host
+from flotilla.spec.replica import ReplicaSpec
+from flotilla.supervisor import file_copies, host, volume_parts
+from flotilla.supervisor.create_request import build_request
 from flotilla.supervisor.project_files.folder import STAMP, Folder
 from flotilla.supervisor.project_files.merge import plan_merge
 from flotilla.supervisor.project_files.volume import RECORD, ProjectVolume
@@ -213,3 +217,16 @@ def test_a_folder_gets_its_mode_after_a_delivery_that_was_cut(machine: Machine) 
     cut_delivery(machine, {}, "adjust")
     machine.up({})
     assert read_tree(str(machine.data)) == read_tree(str(machine.project))
+
+
+@pytest.mark.parametrize(
+    ("engine", "has_subpath"), [("docker 20.10.24+dfsg1", False), ("docker 26.1.5", True), ("podman 5.4.2", False)]
+)
+def test_the_engine_knows_the_volume_of_a_single_file_to_be_in_use(engine: str, has_subpath: bool) -> None:
+    config = ContainerConfig(volumes=[Mount("shop_a", "/a", file="a")])
+    spec = ReplicaSpec("web", "web-1", "x", config, project_files=[ProjectFiles("./a", volume="shop_a", file="a")])
+    mounts = volume_parts.name_file_volumes(spec, [Mount("/run/a", "/a")], EngineVersion(*engine.split()))
+    asked = build_request(ContainerConfig(volumes=mounts), "x", "", "podman" in engine)["HostConfig"]
+    subpaths = [(one["Source"], one["VolumeOptions"]["Subpath"], one["Target"]) for one in asked.get("Mounts", ())]
+    assert subpaths == [("shop_a", "a", "/a")] * has_subpath
+    assert [text.partition(":")[0] for text in asked.get("Binds", ())] == ([] if has_subpath else ["/run/a", "shop_a"])

@@ -24,6 +24,15 @@ _OBEYED_SINCE: dict[str, dict[str, tuple[int, ...]]] = {
 }
 
 
+def _read_version(engine: EngineVersion) -> tuple[int, ...]:
+    return tuple(map(int, re.findall("[0-9]+", engine.version)))
+
+
+def mounts_subpaths(engine: EngineVersion) -> bool:
+    """Return whether an engine can mount one file of a volume: ``VolumeOptions.Subpath`` came with API 1.45."""
+    return engine.name == "docker" and _read_version(engine) >= (26,)
+
+
 def list_engine_dependent(config: ContainerConfig) -> list[str]:
     """Return the keys of a configuration that not every engine obeys."""
     return [key for key in _OBEYED_SINCE if getattr(config, key)]
@@ -31,5 +40,5 @@ def list_engine_dependent(config: ContainerConfig) -> list[str]:
 
 def list_ignored(config: ContainerConfig, engine: EngineVersion) -> list[str]:
     """Return the keys of a configuration that this engine would ignore."""
-    version = tuple(map(int, re.findall("[0-9]+", engine.version)))
+    version = _read_version(engine)
     return [key for key in list_engine_dependent(config) if version < _OBEYED_SINCE[key].get(engine.name, ())]

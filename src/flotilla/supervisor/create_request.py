@@ -110,8 +110,14 @@ def _build_port_bindings(config: ContainerConfig) -> dict[str, list[Json]]:
 
 
 def _build_binds(config: ContainerConfig) -> Iterator[str]:
-    for mount in (one for one in config.volumes if one.source):
+    for mount in (one for one in config.volumes if one.source and not one.part):
         yield f"{mount.source}:{mount.target}:{','.join(['ro' if mount.read_only else 'rw', *mount.flags])}"
+
+
+def _build_subpath_mounts(config: ContainerConfig) -> Iterator[Json]:
+    for mount in (one for one in config.volumes if one.part):
+        place = {"Type": "volume", "Source": mount.source, "Target": mount.target, "ReadOnly": mount.read_only}
+        yield place | {"VolumeOptions": {"Subpath": mount.part, "NoCopy": True}}
 
 
 def _build_gpu_request(gpus: Gpus) -> Json:
@@ -140,6 +146,7 @@ def _build_host_config(config: ContainerConfig, is_podman: bool) -> Json:
     host |= _build_devices(config, is_podman) | {
         "Binds": list(_build_binds(config)),
         "LogConfig": _drop_unset({"Type": config.log_driver, "Config": config.log_options}),
+        "Mounts": list(_build_subpath_mounts(config)),
         "NanoCpus": _to_billionths(config.cpus),
         "PortBindings": _build_port_bindings(config),
         "SecurityOpt": [one for one in config.security_opt if is_podman or not _UNMASKED.fullmatch(one)],

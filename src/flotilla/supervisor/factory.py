@@ -21,7 +21,7 @@ from ..node import required_volumes
 from ..spec import engines
 from ..spec.container import ContainerConfig, Mount, merge_configs
 from ..spec.replica import OneOff, ReplicaSpec
-from . import host, resolve
+from . import host, resolve, volume_parts
 from .containers import FEW, Containers
 from .create_request import Json, build_endpoint, build_request, changes_health_check, inherit_health_check
 from .engine import Engine, RefusalError
@@ -200,6 +200,8 @@ class Factory:
 
     async def _build_body(self, spec: ReplicaSpec, image: str, unit: str) -> Json:
         mounts = await self._provide_mounts(spec)
+        if any(one.volume and one.file for one in spec.project_files):
+            mounts = volume_parts.name_file_volumes(spec, mounts, await self.engine.identify())
         own = await asyncio.to_thread(resolve.apply_client_settings, spec.config)
         joined = await self.network.join(spec.service, unit, spec.network_mode)
         of_network = (replace(one, read_only=one.read_only or bool(own.read_only)) for one in joined.volumes)

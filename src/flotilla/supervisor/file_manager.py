@@ -31,8 +31,6 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 #: The least seconds between two looks for writes, and how many times as long as a look the pause is at least.
 WATCH_SECONDS, WATCH_REST = 1.0, 100
-#: Where a container has the volume of a single file. "docker volume prune" removes a volume that no container mounts.
-ANCHORS = "/dev/.flotilla"
 
 
 def _open_volume(root: str) -> ProjectVolume:
@@ -80,8 +78,6 @@ class FileManager:
             async with self._locks[files.volume]:
                 if files.volume:
                     await self._provide_volume(files.volume)
-                    anchor = Mount(files.volume, f"{ANCHORS}/{files.volume}", read_only=True, flags=("nocopy",))
-                    mounts += [anchor] if files.file else []
                 else:
                     # podman would take noexec over from /run
                     mounts.append(

@@ -8,12 +8,31 @@ from __future__ import annotations
 import asyncio
 import os
 import stat
+from collections.abc import Sequence
 from pathlib import Path
 from urllib.parse import quote, unquote
 
+from ..common.machine_calls import EngineVersion
 from ..node import subfolders
+from ..spec import engines
 from ..spec.container import Mount
+from ..spec.replica import ReplicaSpec
 from . import host
+
+#: Where a container has the whole volume of a single file, if its engine cannot mount that file alone.
+WHOLE_VOLUMES = "/dev/.flotilla"
+
+
+def name_file_volumes(spec: ReplicaSpec, mounts: Sequence[Mount], engine: EngineVersion) -> list[Mount]:
+    """Return a container's mounts so that the engine knows the volumes of its single files to be in use.
+
+    It does not know that of a path of the machine, and "docker volume prune" would remove them.
+    """
+    names = [one.volume for one in spec.project_files if one.volume and one.file]
+    if not engines.mounts_subpaths(engine):
+        return [*mounts, *(Mount(name, f"{WHOLE_VOLUMES}/{name}", read_only=True, flags=("nocopy",)) for name in names)]
+    files = {one.target: one for one in spec.config.volumes if one.source in names}
+    return [files.get(one.target, one) for one in mounts]
 
 
 def provide_mount_point(mount: Mount) -> str:
