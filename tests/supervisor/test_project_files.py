@@ -224,7 +224,13 @@ def test_a_folder_gets_its_mode_after_a_delivery_that_was_cut(machine: Machine) 
 )
 def test_the_engine_knows_the_volume_of_a_single_file_to_be_in_use(engine: str, has_subpath: bool) -> None:
     config = ContainerConfig(volumes=[Mount("shop_a", "/a", file="a")])
-    spec = ReplicaSpec("web", "web-1", "x", config, project_files=[ProjectFiles("./a", volume="shop_a", file="a")])
+    spec = ReplicaSpec(
+        service="web",
+        name="web-1",
+        image="x",
+        config=config,
+        project_files=[ProjectFiles("./a", volume="shop_a", file="a")],
+    )
     mounts = volume_parts.name_file_volumes(spec, [Mount("/run/a", "/a")], EngineVersion(*engine.split()))
     asked = build_request(ContainerConfig(volumes=mounts), "x", "", "podman" in engine)["HostConfig"]
     subpaths = [(one["Source"], one["VolumeOptions"]["Subpath"], one["Target"]) for one in asked.get("Mounts", ())]

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import difflib
 import json
 import math
 import typing as t
@@ -122,6 +121,8 @@ def read(kind: type[T], given: object, errors: list[str], path: str = "") -> T |
         errors.append(f"{path.rstrip('.') or 'it'} is not a dictionary: give one with {', '.join(keys)}")
         return None
     for unknown in (name for name in given if name not in keys):
+        import difflib  # fleetd loads this module, and is to be small
+
         near = difflib.get_close_matches(str(unknown), keys, 1)
         hint = f"did you mean {near[0]}?" if near else f"there are {', '.join(keys)}"
         errors.append(f"{path}{unknown} is not known: {hint}")

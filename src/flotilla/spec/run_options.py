@@ -9,7 +9,6 @@ The grammar is that of https://docs.docker.com/reference/cli/docker/container/ru
 from __future__ import annotations
 
 import csv
-import difflib
 import re
 import typing as t
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -224,6 +223,8 @@ def parse_option(option: str, text: str) -> ContainerConfig:
 def _explain_unknown(option: str) -> str:
     if option in _KEYS:
         return f"{option}: use the key {_KEYS[option]} in its place"
+    import difflib  # the daemons load this module, and are to be small
+
     near = difflib.get_close_matches(option, FIELDS, 1, 0.8)
     return f"{option}, which is unsupported: {f'did you mean {near[0]}?' if near else 'remove it'}"
 

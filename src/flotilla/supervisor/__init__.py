@@ -6,3 +6,5 @@
 It is a process of its own, flotilla-supervisor.service, so that a restart of fleetd interrupts no query for a name.
 Containers belong to the engine, and run on while it restarts.
 """
+
+from .. import fleetd  # noqa: F401 (it keeps aiohttp from loading tables of all encodings, and has to come first)
