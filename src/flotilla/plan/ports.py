@@ -115,11 +115,15 @@ def _list_users(units: Iterable[ReleaseUnit | StoredUnit], routes: Iterable[Rout
     return users
 
 
-def _avoids(one: PortUser, other: PortUser) -> bool:
-    """Return whether a service's ``conflicts`` keep it off the machines of another."""
+def _are_kept_apart(one: PortUser, other: PortUser) -> bool:
+    """Return whether the ``conflicts`` of either of two services keep it off the machines of the other."""
     if not (one.unit and other.unit):
         return False
-    return any(glob_match(glob, other.unit.name) for glob in requirements(one.unit.name, one.unit.options).conflicts)
+    return any(
+        glob_match(glob, named.name)
+        for naming, named in itertools.permutations((one.unit, other.unit))
+        for glob in requirements(naming.name, naming.options).conflicts
+    )
 
 
 def find_conflicts(
@@ -128,7 +132,7 @@ def find_conflicts(
     """Yield the ports and host names of a release that these units and routes of another application have."""
     theirs = _list_users(units, routes, owner)
     for one, other in itertools.product(_list_users(release.units, release.network.routes, ""), theirs):
-        if (error := _explain_clash(one, other)) and not (_avoids(one, other) or _avoids(other, one)):
+        if (error := _explain_clash(one, other)) and not _are_kept_apart(one, other):
             if one.route:
                 yield Conflict(error, one.route.service, "ports", one.route.proxy)
             elif one.unit:

@@ -170,12 +170,18 @@ class Folder:
                 with contextlib.suppress(OSError):  # it holds what a container has made
                     os.rmdir(name, dir_fd=parent)
 
+    @contextlib.contextmanager
+    def _open_file(self, path: str, flags: int) -> Iterator[int]:
+        with self._open_parent(path) as (parent, name):
+            opening = _open_plain(name, flags, parent)
+            with opening as descriptor:
+                yield descriptor
+
     def copy_out(self, path: str, target: Path) -> None:
         """Copy a file to a path of the machine, and have it on the disk."""
         target.parent.mkdir(parents=True, exist_ok=True)
         with (
-            self._open_parent(path) as (parent, name),
-            _open_plain(name, os.O_RDONLY, parent) as descriptor,
+            self._open_file(path, os.O_RDONLY) as descriptor,
             open(descriptor, "rb", closefd=False) as source,
             target.open("xb") as copy,
         ):
@@ -194,7 +200,7 @@ class Folder:
     def rewrite(self, path: str, entry: Stat, content: memoryview) -> None:
         """Change a file in place. Containers that mount it alone would go on writing to a replaced one."""
         try:
-            with self._open_parent(path) as (parent, name), _open_plain(name, os.O_WRONLY, parent) as descriptor:
+            with self._open_file(path, os.O_WRONLY) as descriptor:
                 _fill(descriptor, path, entry, content)
         except OSError as error:
             if error.errno != errno.ETXTBSY:
