@@ -39,6 +39,11 @@ def test_a_description_becomes_one_release_and_a_plan_stores_nothing(shop: Shop)
     shop.cluster.until("deployed")
     assert shop.cluster.running() == {"shop-web@1.service": "web:1"}
     assert send(shop, "POST", "/applications/shop/releases", {**request, "token": "stale"}, OURS)[0] == 409
+    # a client that has not seen this release would take "no changes" for "it is up"
+    plans = [
+        send(shop, "POST", "/applications/shop/plan", {**request, "base": base}, OURS) for base in ([0, 0], [1, 1])
+    ]
+    assert [status for status, _answer in plans] == [409, 200]
 
 
 def test_what_no_client_of_ours_would_send_is_refused(shop: Shop) -> None:

@@ -48,6 +48,8 @@ class Admission:
             return ReleasePlan(errors=tuple(errors))
         snapshot = await self._store.read_snapshot(name)
         plan = await self._plan(request, await _list_files(request), snapshot)
+        if not (plan.changes or plan.refusals):  # the client goes on to judge by what it has read whether all is up
+            _check_base(snapshot.state.application, request)
         if plan.takeover:  # the client is about to stop containers for it
             _check_versions(snapshot.image)
         return plan
@@ -76,8 +78,7 @@ class Admission:
         application = snapshot.state.application
         if holder := application.lock_holder:
             raise ConflictError(holder.in_progress(application.name))
-        if request.base != application.base:
-            raise ConflictError(f"{application.name} was deployed or rolled back while this was planned: deploy again")
+        _check_base(application, request)
         plan = await self._plan(request, files, snapshot)
         if plan.refusals:
             raise PlanError(*plan.refusals)
@@ -140,3 +141,8 @@ def _check_versions(image: Image) -> None:
         version = protocol.Version(machine.version, machine.protocol)
         if problem := protocol.judge_machine(machine.name or machine.id, version):
             raise MixedVersionsError(problem)
+
+
+def _check_base(application: Application, request: ReleaseRequest) -> None:
+    if request.base != application.base:
+        raise ConflictError(f"{application.name} was deployed or rolled back while this was planned: deploy again")
