@@ -78,7 +78,7 @@ class ImageSupply:
                 errors += error.errors
         due = [build for name, build in builds.items() if name not in pins]
         if errors := [*errors, *(error for build in due for error in build.errors)]:
-            raise RefusedError(dict.fromkeys(errors))
+            raise RefusedError(errors)
         reports = self._inspect([pin.pinned for pin in self._previous.values() if pin.built_from])
         pins |= {build.image: self._pin_built(build, reports) for build in due}
         return pins, {name: Image("", ports=pin.ports, volumes=pin.volumes) for name, pin in pins.items()}

@@ -36,10 +36,11 @@ def _list_stored(state: ClusterState) -> Iterator[_Owned]:
     units: dict[str, list[StoredUnit]] = {name: [] for name in state.other_networks}
     for unit in state.other_units:
         units.setdefault(unit.application, []).append(unit)
+    recorded = {one.name for one in state.volumes}
     for name, own in units.items():
         volumes = {one.name for one in state.volumes if name and own and one.application == name}
         # the volumes of global services have no records, nor those of replicas that have not run yet
-        volumes |= _list_mounted(own).keys() - {one.name for one in state.volumes}
+        volumes |= _list_mounted(own).keys() - recorded
         yield _Owned(name, own, state.networks.get(name, NO_NETWORK).routes, volumes)
 
 
