@@ -8,7 +8,6 @@ from __future__ import annotations
 import fcntl
 import json
 import os
-import re
 import subprocess
 import sys
 import threading
@@ -22,7 +21,7 @@ from typing import Any
 import pytest
 
 from flotilla.client.errors import CtlError
-from flotilla.node import replica, restic, volumes
+from flotilla.node import backup_links, replica, restic, volumes
 from flotilla.node.replica import Record, age, chosen, described, is_restored, needed, unsaved, with_copies
 from flotilla.node.restic import Backup, ProgramError, read_backups
 
@@ -159,8 +158,9 @@ class Machine:
         self.containers = ""
         self.settings = {"target": "rest:http://me:secret@r/", "environment": {}, "before": "", "copies": {}}
         self.configure(**{"keep_seconds": DAY.total_seconds(), "restore": True, "global": False, "volume_options": {}})
-        patch.setattr(replica, "_SETTINGS", re.compile("Backup=(.*)"))
-        (folder / "db@1.service").write_text(f"Backup={folder}/settings")
+        patch.setattr(backup_links, "FOLDER", folder / "links")
+        backup_links.set_link(folder / "links", "db@1.service", f"{folder}/settings")
+        (folder / "db@1.service").touch()
         for name in ("UNITS", "RECORDS", "STATE"):
             patch.setattr(replica, name, folder)
         for module in (replica, volumes):
@@ -357,7 +357,7 @@ def test_a_backup_counts_for_what_it_has_and_while_it_goes_on(
     machine.call("prepare")
     capsys.readouterr()
     assert named() == ["uploads"]
-    (tmp_path / "db@1.service").write_text("[Service]")
+    backup_links.set_link(backup_links.FOLDER, "db@1.service", "")
     assert named() == ["data", "uploads"]
 
 

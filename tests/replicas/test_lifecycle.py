@@ -89,6 +89,34 @@ def test_a_running_job_and_a_starting_replica_get_their_stop_signal_and_grace(pr
         assert list_events(project, unit)[: len(expected)] == expected
 
 
+@docker_only
+@pytest.mark.parametrize("by", ["command", "shutdown"])
+def test_a_run_that_is_cut_has_its_grace_and_is_a_notice(project: Project, by: str) -> None:
+    unit = f"shop-{by}.service"
+    project.describe({by: polite(by)}, {by: {"schedule": "2099-01-01"}})
+    project.up()
+    project.on(f"systemctl start --no-block {unit}")
+    wait("its start", 60, lambda: list_events(project, unit))
+    if by == "command":
+        project.flotilla("stop")
+    else:
+        project.lab.stop(project.host)
+        project.lab.revive()
+    assert list_events(project, unit) == [f"began {by}", f"ended {by}"]
+    wait("the notice", 90, lambda: f"unit {unit} was stopped" in project.lab.fleetctl("notices", check=False))
+
+
+@docker_only
+def test_start_brings_up_dependencies_and_fails_without_replicas(project: Project) -> None:
+    services = {"db": script(IDLE), "web": script(IDLE, depends_on=["db"]), "other": script(IDLE)}
+    project.describe({**services, "none": script(IDLE, scale=0)})
+    project.up()
+    project.flotilla("stop")
+    project.flotilla("start", "web")
+    assert sorted(project.on("docker ps --filter=label=flotilla --format={{.Names}}").split()) == ["shop-db-1", WEB]
+    assert "flotilla scale" in project.flotilla("start", "none", fails=True)
+
+
 def test_updates_overlap_only_where_that_is_safe_or_asked_for(project: Project) -> None:
     def describe(version: str, safe: list[str]) -> None:
         def ordered(order: str, **more: Any) -> dict[str, Any]:

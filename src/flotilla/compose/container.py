@@ -24,8 +24,8 @@ from .templates import TEMPLATE, fill_templates
 Description = dict[str, t.Any]
 
 _LABEL = re.compile(r"\s*node\.labels\.([\w.-]+)\s*==\s*([^\s,]+)\s*")
-# what each machine of a fleet is
-_EVERYWHERE = re.compile(r"\s*node\.(role\s*==\s*\w+|platform\.os\s*==\s*linux)\s*")
+_ROLE = re.compile(r"\s*node\.role\s*[=!]=\s*\w+\s*")
+_LINUX = re.compile(r"\s*node\.platform\.os\s*==\s*linux\s*")
 # addresses that each machine has, with whether a proxy has to be told
 _EACH_HAS = {"": False, "0.0.0.0": False, "::": False, "127.0.0.1": True, "::1": True}
 _ANY = ("", "0.0.0.0", "::")
@@ -289,11 +289,13 @@ def _restart(name: str, service: Model, once: bool, report: Report) -> str:
 def _constraints(name: str, placement: Model, report: Report) -> Description:
     """Where replicas may run."""
     path, metadata = f"services.{name}.deploy.placement", []
+    hint = "label the machines (fleet_metadata), and write node.labels.KEY == VALUE"
     for text in placement.get("constraints") or []:
         if label := _LABEL.fullmatch(text):
             metadata.append(f"{label[1]}={label[2]}")
-        elif not _EVERYWHERE.fullmatch(text):
-            hint = "label the machines (fleet_metadata), and write node.labels.KEY == VALUE"
+        elif _ROLE.fullmatch(text):
+            report.warn(f"{path}.constraints", f'"{text}" is ignored, as machines have no roles: {hint}')
+        elif not _LINUX.fullmatch(text):
             report.refuse(f"{path}.constraints", f'"{text}" is unsupported: {hint}')
     spread = [str(entry.get("spread")) for entry in placement.get("preferences") or []]
     if spread[1:]:

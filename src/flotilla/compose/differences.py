@@ -16,6 +16,7 @@ from .templates import IN_VOLUMES, SUPPORTED, TEMPLATE
 #: Keys of a service whose values its program, or a reader of the engine's socket, gets to see.
 _SETTINGS = ("command", "dns", "entrypoint", "environment", "extra_hosts", "healthcheck", "labels")
 _SMTP = 25
+_TRAEFIK_NETWORK = re.compile(r"--providers\.docker\.network=\S+")
 
 
 def _texts(value: object) -> Iterator[str]:
@@ -105,6 +106,17 @@ def _ports(name: str, service: Model, report: Report) -> None:
             report.warn(f"services.{name}.ports", f"{sentence}: {hint}")
 
 
+def _judge_engine_networks(name: str, project: Project, mounts: Mounts, report: Report) -> None:
+    """Warn if a program with the engine's socket is told the name of a network, as to start containers in it."""
+    # traefik only chooses an address by it, and falls back to the one that a container has
+    told = _TRAEFIK_NETWORK.sub("", _settings({**project.model["services"][name], "labels": None}, mounts))
+    for key in project.model.get("networks") or ():
+        network = networks.cluster_name(project, key)
+        if _holds(told, network):
+            sentence = f"the engine has no network {network}, so {name} cannot start containers in it"
+            report.warn(f"networks.{key}", f"{sentence}: if it does, let them reach services by published ports")
+
+
 def judge(project: Project, mounted: Mapping[str, Mounts], report: Report) -> None:
     """Refuse what cannot work, and tell what may not."""
     services = project.model["services"]
@@ -112,5 +124,7 @@ def judge(project: Project, mounted: Mapping[str, Mounts], report: Report) -> No
         _fixed_addresses(name, project, mounted, report)
         if not networks.describe(name, project).get("internal"):  # else it publishes none
             _ports(name, service, report)
+        if mounted[name].config.reads_socket:
+            _judge_engine_networks(name, project, mounted[name], report)
         _judge_paths(name, service, report)
         _judge_swarm_keys(name, project.model, report)

@@ -90,7 +90,7 @@ KEYS: dict[str, Key] = {
     "jobs.*": Key("a service with `schedule`. Runs that are missed are skipped, and none begins beside another one"),
     "models.*": _refused("run the model as a service"),
     "networks.*": Key("its services reach one another by name, at any port and from any machine; others do not"),
-    "networks.*.attachable": Key("no effect: only services and `flotilla run` join a network"),
+    "networks.*.attachable": _ignored("only services and `flotilla run` can join a network", False),
     "networks.*.driver": Key("`bridge` or `overlay`. `macvlan` and `ipvlan` are refused, and others get a warning"),
     "networks.*.driver_opts": _ignored(_ONE_BRIDGE),
     "networks.*.enable_ipv4": _ignored("containers always have IPv4", True),
@@ -152,8 +152,8 @@ KEYS: dict[str, Key] = {
     "services.*.deploy.labels": _option("--label"),
     "services.*.deploy.mode": Key("`global`; `replicated-job` and `global-job` run `once`"),
     "services.*.deploy.placement.constraints": Key(
-        "`node.labels.KEY == VALUE` is metadata of machines. `node.role` and `node.platform.os` have no effect; others"
-        " are refused"
+        "`node.labels.KEY == VALUE` is metadata of machines. `node.platform.os == linux` always holds, `node.role` has"
+        " no effect, with a warning, and others are refused"
     ),
     "services.*.deploy.placement.max_replicas_per_node": Key("`constraints.max_per_machine`"),
     "services.*.deploy.placement.preferences": Key("`constraints.spread_by`; only the first, by a label"),
@@ -224,11 +224,13 @@ KEYS: dict[str, Key] = {
     "services.*.networks": Key("`networks`"),
     "services.*.networks.*.aliases": Key("further names for other services"),
     "services.*.networks.*.driver_opts": _refused("remove it, since all networks share one bridge"),
+    "services.*.networks.*.gw_priority": _ignored(_ONE_BRIDGE, 0),
     "services.*.networks.*.interface_name": _refused("remove it, since all networks share one bridge"),
     "services.*.networks.*.ipv4_address": _ADDRESS,
     "services.*.networks.*.ipv6_address": _ADDRESS,
     "services.*.networks.*.link_local_ips": _refused("remove it, and use the service's name in place of the address"),
     "services.*.networks.*.mac_address": _refused("set `mac_address` on the service itself"),
+    "services.*.networks.*.priority": _ignored(_ONE_BRIDGE, 0),
     "services.*.networks.*.use_service_name_alias": _ignored("a service has its name in all its networks", True),
     "services.*.oom_kill_disable": _option("--oom-kill-disable"),
     "services.*.oom_score_adj": _option("--oom-score-adj"),

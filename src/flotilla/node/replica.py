@@ -26,9 +26,10 @@ from ..common.backups import BackupState
 from ..common.layout import RUNTIME, UNIT_FILES
 from ..common.sd_notify import notify
 from ..common.unit.name import expand
-from ..common.unit.records import FILES, SYSTEM_FOLDERS
+from ..common.unit.records import SYSTEM_FOLDERS
 from ..common.volumes import covers, is_bind, is_folder, is_old_copy
 from . import restic
+from .backup_links import find_settings
 from .restic import GOES_ON, OLD, REPLACED, RESTORED, Backup, Repository
 from .storage import inspect_volume
 from .subfolders import open_below
@@ -36,7 +37,6 @@ from .subfolders import open_below
 UNITS = Path(UNIT_FILES)
 RECORDS = Path("/var/lib/flotilla/volumes")
 STATE = Path(RUNTIME)
-_SETTINGS = re.compile(rf"^Backup=({FILES}/\S+)$", re.MULTILINE)
 _ANONYMOUS = re.compile("[0-9a-f]{64} ?$")
 #: In place of a backup's id, with a time in ISO 8601 behind it or none: the newest backup until then.
 NEWEST = "newest:"
@@ -223,13 +223,6 @@ def children(place: str) -> list[Path]:
     return [path for path in Path(place).iterdir() if path.name != "lost+found"] if os.path.isdir(place) else []
 
 
-def settings_of(unit: str) -> str:
-    """The file that tells of a unit's backup, "" when it has none or is not on this machine."""
-    path = UNITS / unit
-    named = _SETTINGS.search(path.read_text(errors="replace") if path.exists() else "")
-    return named[1] if named else ""
-
-
 def read_record(path: Path) -> Record:
     try:
         return Record(**json.loads(path.read_text())) if path.exists() else Record()
@@ -240,7 +233,7 @@ def read_record(path: Path) -> Record:
 def saved_places() -> set[str]:
     """Folders of this machine of which there is a backup, and whose final backup has not failed."""
     # a unit that has lost its backup has data since, one that has left has none
-    paths = [path for path in RECORDS.glob("*.json") if settings_of(path.stem) or not is_here(path.stem)]
+    paths = [path for path in RECORDS.glob("*.json") if find_settings(path.stem) or not is_here(path.stem)]
     records = [record for record in map(read_record, paths) if not record.final_backup_due]
     return {place for record in records if record.saved or record.restored for place in record.places}
 
@@ -258,11 +251,11 @@ class Replica:
         self.session, self.unit = session, unit
         self._record = RECORDS / f"{unit}.json"
         self.record = read_record(self._record)
-        if settings is None and not settings_of(unit):
+        if settings is None and not find_settings(unit):
             raise CtlError(
                 f"{unit} is no service with a backup on this machine: see where it is with fleetctl status {unit}"
             )
-        self.settings: dict[str, Any] = settings or json.loads(Path(settings_of(unit)).read_text())
+        self.settings: dict[str, Any] = settings or json.loads(Path(find_settings(unit)).read_text())
         self.container = container or self.record.container
         self.repository = Repository.of(self.settings, self.container)
         self.key = f"{unit}/{socket.gethostname()}" if self.settings["global"] else unit

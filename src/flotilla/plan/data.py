@@ -13,6 +13,7 @@ from __future__ import annotations
 import itertools
 import posixpath
 import re
+import zlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
@@ -32,8 +33,9 @@ SCRATCH = re.compile(
 
 
 def word_of(path: str) -> str:
-    """Return a path as part of a volume's name."""
-    return re.sub("[^A-Za-z0-9]+", "-", path).strip("-") or "folder"
+    """Return a path as part of a volume's name. A hash stands for the letters that a name cannot have."""
+    word = re.sub("[^A-Za-z0-9]+", "-", path).strip("-") or "folder"
+    return word if path.isascii() else f"{word}-{zlib.crc32(path.strip('./').encode(errors='replace')):08x}"
 
 
 def machine_mounts(mounts: Iterable[Mount]) -> list[Mount]:

@@ -136,7 +136,7 @@ def _environment_errors(service: Service) -> list[str]:
         f'{option} holds "{key}", which is not a variable name: leave out blanks, "=" and a "#" at its beginning'
         for option, variables in (
             ("environment", service.environment),
-            ("secret_environment", service.secret_environment),
+            ("environment" if service.compose_config else "secret_environment", service.secret_environment),
         )
         for key in variables
         if not ENVIRONMENT.fullmatch(key)

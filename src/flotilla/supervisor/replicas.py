@@ -45,6 +45,10 @@ def _has_changed(path: str, since: float) -> bool:
     return False
 
 
+def _is_installed(replica: Replica) -> bool:
+    return replica.is_wanted or os.path.exists(UNITS / replica.own.unit)
+
+
 class Replicas:
     """The replicas of the machine with this id."""
 
@@ -68,7 +72,8 @@ class Replicas:
             for unit in {one.unit for one in containers.known.values() if one.pid} - {""}:
                 self._stop_if_unwanted(unit)
             for unit in {*self._replicas, *(one.unit for one in containers.known.values())} - {""}:
-                await self.release(unit)
+                if not self._find(unit).lock.locked():
+                    await self.release(unit)
             await containers.retry_damaged()
             files.remove_unused_joined()
             await asyncio.sleep(SWEEP_SECONDS)
@@ -81,17 +86,21 @@ class Replicas:
     async def release(self, unit: str) -> None:
         """Remove the containers of a unit if it has left this machine. What fails is tried again later."""
         replica = self._find(unit)
-        if replica.is_wanted or os.path.exists(UNITS / unit):
+        if _is_installed(replica):
             self._away_since.pop(unit, None)
             return
-        if self._factory.containers.has_no_engine or replica.lock.locked():
+        if self._factory.containers.has_no_engine:
             return
         away = time.monotonic() - self._away_since.setdefault(unit, time.monotonic())
         try:
-            async with replica.lock:
+            # a stop may still hold the lock; a unit that comes back would hold it for as long as it runs
+            async with asyncio.timeout(SWEEP_SECONDS) as waiting, replica.lock:
+                waiting.reschedule(None)
+                if self._replicas.get(unit) is not replica or _is_installed(replica):
+                    return
                 if has_left(*await self._read_placement(unit), self._machine, away):
                     await self._remove(replica)
-        except e.EtcdError as error:
+        except (e.EtcdError, TimeoutError) as error:
             log.debug("the container of %s stays for now: %s", unit, error)
         except (OSError, ValueError) as error:
             log.warning("cannot remove the container of %s: %s", unit, error)

@@ -371,6 +371,31 @@ networks: {n: }
     ]
 
 
+def test_roles_and_settings_of_networks_without_effect_are_warned_of(files: Files) -> None:
+    text = """
+services:
+  a: {image: x, networks: {n: {priority: 5}}, deploy: {placement: {constraints: [node.role != manager]}}}
+  b: {image: x, networks: [m], deploy: {placement: {constraints: [node.platform.os == linux]}}}
+networks: {n: {attachable: true}, m: {attachable: false}}
+"""
+    assert sorted(warning.split(": ")[1] for warning in files.read(text).warnings) == [
+        "networks.n.attachable",
+        "services.a.deploy.placement.constraints",
+        "services.a.networks.n.priority",
+    ]
+
+
+@pytest.mark.parametrize(("option", "count"), [("--network=jobs", 1), ("--providers.docker.network=jobs", 0)])
+def test_a_network_that_a_user_of_the_socket_would_miss_is_warned_of(files: Files, option: str, count: int) -> None:
+    service = {"image": "x", "command": [option], "networks": ["n"], "volumes": ["/run/docker.sock:/docker.sock"]}
+    warnings = files.read(json.dumps({"services": {"a": service}, "networks": {"n": {"name": "jobs"}}})).warnings
+    assert sum("networks.n: the engine has no network jobs" in one for one in warnings) == count
+
+
+def test_folders_without_latin_letters_get_volumes_of_their_own(files: Files) -> None:
+    assert files.read('services: {a: {image: x, volumes: ["./資料:/a", "./写真:/b"]}}').errors == []
+
+
 def test_variables_of_the_environment_and_of_files(files: Files, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SHELL_ONE", "shell")
     (files.folder / ".env").write_text("ONE=dotenv\nKEY='two\nlines'\n")
@@ -419,7 +444,7 @@ def leaves(schema: dict[str, Any], root: dict[str, Any], path: str = "", seen: t
 # Keys without a row beside some that have one: somebody has seen to it that the row above tells of them.
 WITH_THE_ROW_ABOVE = {
     "configs.*": "content environment file name",
-    "networks.*": "attachable driver_opts enable_ipv4 labels name",
+    "networks.*": "name",
     "networks.*.ipam": "config options",
     "secrets.*": "driver_opts environment file name",
     "volumes.*": "name",
@@ -430,7 +455,6 @@ WITH_THE_ROW_ABOVE = {
     "services.*.deploy.restart_policy": "condition",
     "services.*.gpus": "capabilities count device_ids driver",
     "services.*.healthcheck": "interval retries test timeout",
-    "services.*.networks.*": "gw_priority priority",
     "services.*.ports": "app_protocol host_ip name protocol published target",
     "services.*.volumes": "read_only source target tmpfs type",
     "services.*.volumes.bind": "propagation selinux",

@@ -111,12 +111,19 @@ def run_command(context: Context) -> int:
     return call(ssh.command(context.session.machine(machine).primary_ip, [shlex.join(words)]), keep_input=True)
 
 
-def _with_guests(context: Context, words: list[str]) -> list[str]:
-    """Return the services that these words name, and those in their namespaces, which stop and start with them."""
-    services, deployment = context.services(words), Deployment.from_json(context.state.release.description)
+def _with_guests(context: Context, named: list[str]) -> list[str]:
+    """Return these services, and those in their namespaces, which stop and start with them."""
+    services, deployment = list(named), Deployment.from_json(context.state.release.description)
     for service in order.in_order(deployment.services) if deployment else ():
         services += [service.name] if service.joins in services and service.name not in services else []
     return services
+
+
+def _with_dependencies(context: Context, services: list[str]) -> list[str]:
+    """Return these services and those that they depend on, which docker compose starts with them."""
+    deployment = Deployment.from_json(context.state.release.description)
+    known = deployment.services if deployment else ()
+    return services + [name for one in known if one.name in services for name in order.find_needed(one, known)]
 
 
 def _long_running(context: Context, services: Collection[str], state: str) -> list[StoredUnit]:
@@ -148,7 +155,8 @@ def _tell(context: Context, units: Sequence[StoredUnit], done: str) -> None:
 
 def restart_command(context: Context) -> int:
     context.set_flags(COMMANDS["restart"].flags)
-    named, services = context.services(context.arguments.services), _with_guests(context, context.arguments.services)
+    named = context.services(context.arguments.services)
+    services = _with_guests(context, named)
     stopped, running = (_long_running(context, services, state) for state in ("loaded", "launched"))
     if not stopped and not running:
         raise CtlError("nothing of that runs all the time: run a job with 'flotilla run'")
@@ -168,7 +176,7 @@ def restart_command(context: Context) -> int:
 
 def stop_command(context: Context) -> int:
     context.set_flags(COMMANDS["stop"].flags)
-    units = _long_running(context, _with_guests(context, context.arguments.services), "launched")
+    units = _long_running(context, _with_guests(context, context.services(context.arguments.services)), "launched")
     groups = reversed(group_by_level(units, context.state.release.description))
     # a dependant on a machine that is away must not keep the others running
     statuses = [quietly(partial(change.stop, context.session, [unit.name for unit in group])) for group in groups]
@@ -179,7 +187,10 @@ def stop_command(context: Context) -> int:
 
 def start_command(context: Context) -> int:
     context.set_flags(COMMANDS["start"].flags)
-    services = _with_guests(context, context.arguments.services)
+    named = context.services(context.arguments.services)
+    services = _with_guests(context, _with_dependencies(context, named))
+    if not any(_long_running(context, named, one) for one in ("loaded", "launched")):
+        raise CtlError("nothing of that has a replica to start: see 'flotilla scale', or for a job 'flotilla run'")
     down = [unit for unit in _long_running(context, services, "launched") if not unit.up]
     units = [*_long_running(context, services, "loaded"), *down]
     status = _start(context, units)

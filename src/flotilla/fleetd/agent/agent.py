@@ -25,9 +25,10 @@ from ...common.layout import installed
 from ...common.unit.file import parse_unit, requirements, serialize
 from ...common.unit.name import is_quadlet
 from ...common.unit.quadlet import pod_of
+from ...node import backup_links
 from ..cluster.files import Cipher, FileError, FileStore
 from ..cluster.keys import Keys
-from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Assignment, UnitState
+from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Assignment, Unit, UnitState
 from ..cluster.presence import Lease
 from ..host import supervisor_client
 from ..host.systemd import ActiveState, Ended, StopCanceledError, Systemd, SystemdError
@@ -90,6 +91,7 @@ class Agent:
         self.stops = Stops(self.local, self.states, self.publisher, self.fence, grace, self.wanted, self._kick)
         self.installer = Installer(systemd)
         self.volumes = VolumeGuard(self.assignments, client, keys, machine_id, units_directory.parent / "volumes")
+        self._backup_links = units_directory.parent / backup_links.FOLDER.name
         self.quadlets = quadlets or Quadlets(units_directory.parent / "services")
         store = FileStore(client, keys, cipher or Cipher())
         self.files = UnitFiles(store, units_directory.parent / "files", units_directory, self._reload_or_restart)
@@ -329,6 +331,7 @@ class Agent:
         path, text = self.units_directory / want.name, serialize(want.options)
         await self.files.provide(want.name, text)
         self.relocation.write(want.name, want.options)
+        backup_links.set_link(self._backup_links, want.name, Unit(want.name, want.options).mark("Backup"))
         write_atomic(path, text)
         enable = any(option.section == "Install" for option in want.options)
         changed = self.quadlets.write(await self.quadlets.make(want)) or {path: True}
@@ -442,6 +445,7 @@ class Agent:
         if not await self.stops.await_turn(name):
             return
         await self.stops.stop(name)
+        await self.stops.stop_job_of(name)
         if not have.is_copy_of(want):
             for part in self.local.alone(name, running=True):  # they are run again with the next version
                 with suppress(StopCanceledError):  # a unit that has just come needs it
@@ -462,6 +466,7 @@ class Agent:
             await supervisor_client.release(name)
         self.relocation.remove(name)
         self.volumes.forget(name)
+        backup_links.set_link(self._backup_links, name, "")
         self.files.release(name)
         self._set_local(name, None)
 
@@ -517,6 +522,8 @@ class Agent:
         What ended by itself stays as it is: whether it is started again is said in its Restart=.
         """
         name = self.local.unit_of(name)
+        if ended.result == "canceled":  # as a shutdown does with a start by a timer
+            self.stops.note_cut(name)
         local = self.local.get(name)
         if local is None or local.job != LAUNCHED or local.once or local.done or self.draining:
             return

@@ -14,7 +14,8 @@ from contextlib import suppress
 from ... import etcd as e
 from ...common.releases import JOB_FINISH_SECONDS
 from ...common.unit.name import name_timer
-from ..cluster.model import LAUNCHED, Assignment
+from ...common.unit.quadlet import triggered
+from ..cluster.model import LAUNCHED, LOADED, Assignment
 from .cut_runs import CutRuns
 from .fencing import Fence, stop_in_time
 from .local import LocalUnits
@@ -58,6 +59,8 @@ class Stops:
         self._has_faults = self.shuts_down = False
         self.paused_timers: set[str] = set()
         self.cuts = CutRuns(publisher.assignments)
+        self._cut: set[str] = set()
+        """The jobs whose present run has been reported as cut."""
         self._ended: dict[str, float] = {}
         """When migrations have ended (monotonic)."""
         self._fencing: dict[str, asyncio.Task[None]] = {}
@@ -95,6 +98,8 @@ class Stops:
             self._ended.setdefault(name, time.monotonic())
         else:
             self._ended.pop(name, None)
+        if not self._is_running_job(name):
+            self._cut.discard(name)
         self.enforce_fence(name)
 
     def _is_running_job(self, name: str) -> bool:
@@ -118,8 +123,10 @@ class Stops:
             self.paused_timers.remove(timer)
             self._kick(timer)
 
-    def _note_cut(self, name: str) -> None:
-        if self._is_running_job(name):
+    def note_cut(self, name: str) -> None:
+        """Tell the cluster once if a unit that is about to be stopped, by whomever, is a job in the middle of a run."""
+        if name in self._local and self._is_running_job(name) and name not in self._cut:
+            self._cut.add(name)
             self.cuts.add(name)
 
     def _may_wait(self, name: str, want: Assignment | None) -> bool:
@@ -169,9 +176,15 @@ class Stops:
         if self._is_fenced(name):
             await asyncio.shield(self._begin_fencing(name))
         else:
-            self._note_cut(name)
+            self.note_cut(name)
             await self._states.systemd.stop(self._local.service_of(name))
         self._ended.pop(name, None)
+
+    async def stop_job_of(self, name: str) -> None:
+        """End the run of a scheduled job if this is its timer, and a user has stopped that. Raises SystemdError."""
+        assigned, job = self._publisher.assignments.wanted.get(name), triggered(name, ())
+        if assigned and assigned.desired == LOADED and job in self._local and self._is_running_job(job):
+            await self.stop(job)
 
     def enforce_fence(self, name: str) -> None:
         """End a fenced unit that its worker would not end in time.
@@ -188,7 +201,7 @@ class Stops:
     def _begin_fencing(self, name: str) -> asyncio.Task[None]:
         """Return the task that stops a unit and kills it if need be; there is one at a time."""
         if name not in self._fencing:
-            self._note_cut(name)
+            self.note_cut(name)
             work = stop_in_time(self._states.systemd, self._local.service_of(name), self.grace)
             self._fencing[name] = asyncio.create_task(work)
             self._fencing[name].add_done_callback(lambda _task: self._end_fencing(name))
