@@ -7,6 +7,9 @@ minor_changes:
   - >-
     ``deploy.update_config.order`` (``update_order``) is obeyed, and ``concurrent_volumes`` lets two containers share a volume for an
     update. ``container_name`` and ``expose`` reach the engine, and Swarm's templates are filled in.
+bugfixes:
+  - "``flotilla start`` starts dependencies and replicas that have ended, ``up`` those that have failed, and ``stop`` ends a job's run."
+  - Services that share a volume get a machine that meets the constraints of all.
 breaking_changes:
   - A single replica that listens on no port stops before its new version starts.
   - An option in a service's ``arguments`` that is unsupported is refused, as is ``dnsrr``.

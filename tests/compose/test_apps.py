@@ -223,7 +223,10 @@ def test_what_docker_refuses_leaves_all_as_it_is(lab: Lab, apps: Deployments) ->
     assert f"service refused-web needs port 22, which is taken on {lab.hosts[0]} by sshd" in said
     # the preflight leaves a port at one address to docker
     said = deploy(", ports: [{target: 80, published: 22, mode: host, host_ip: 127.0.0.1}]", fails=True)
-    assert re.search(r"refused-web@1.service was not started on machine \S+: docker: .* address already in use", said)
+    assert re.search(
+        r"refused-web@1.service was not started on machine \S+: .* engine refuses: .* address already in use",
+        said,
+    )
     assert "refused" not in lab.on(lab.hosts[0], "fleetctl list-unit-files")
     deploy()
     before = apps.containers(*lab.hosts)

@@ -337,6 +337,7 @@ def test_words_of_a_command_line(text: str, shown: str) -> None:
             'service web: ports holds "http": give [[ADDRESS:]HOST:]CONTAINER[/udp], such as 8080:80',
         ),
         ({"ports": ["70000:80"]}, 'service web: ports holds "70000:80"'),
+        ({"schedule": "0 3 * * *"}, 'service web: schedule is "0 3 * * *": give a calendar event of systemd'),
         ({"environment": {"A B": "c"}}, 'service web: environment holds "A B", which is not a variable name'),
         (
             {"secret_environment": {"#A": "c"}},

@@ -21,7 +21,8 @@ from typing import Any
 import pytest
 
 from flotilla.client.errors import CtlError
-from flotilla.node import backup_links, replica, restic, volumes
+from flotilla.common import backup_links
+from flotilla.node import replica, restic, volumes
 from flotilla.node.replica import Record, age, chosen, described, is_restored, needed, unsaved, with_copies
 from flotilla.node.restic import Backup, ProgramError, read_backups
 

@@ -117,6 +117,28 @@ def test_start_brings_up_dependencies_and_fails_without_replicas(project: Projec
     assert "flotilla scale" in project.flotilla("start", "none", fails=True)
 
 
+@docker_only
+def test_a_replica_that_has_ended_is_started_again_in_its_container(project: Project) -> None:
+    project.describe({"web": script(f"trap 'exit 0' USR1; {IDLE}", restart="no")})
+    project.up("--monitor=0")
+    container = project.inspect(WEB)["Id"]
+    for signal, state, verb in (("KILL", "failed", "up"), ("KILL", "failed", "start"), ("USR1", "exited", "start")):
+        project.on(f"docker kill --signal={signal} {WEB}")
+        wait("its end", 60, lambda state=state: state in project.lab.fleetctl("list-units"))
+        assert state == "failed" or "shop-web has exited" in project.up()
+        project.flotilla(verb)
+        assert project.inspect(container)["State"]["Running"]
+
+
+@docker_only
+def test_an_update_that_exits_well_while_it_is_watched_is_rolled_back(project: Project) -> None:
+    project.describe({"web": script(IDLE)})
+    project.up("--monitor=0")
+    project.describe({"web": script("sleep 8")})
+    assert f"was rolled back: Unit {UNIT} exited" in project.flotilla("up", "--wait", fails=True)
+    assert project.inspect(WEB)["State"]["Running"]
+
+
 def test_updates_overlap_only_where_that_is_safe_or_asked_for(project: Project) -> None:
     def describe(version: str, safe: list[str]) -> None:
         def ordered(order: str, **more: Any) -> dict[str, Any]:

@@ -118,6 +118,7 @@ class Release:
     :ivar timeout: seconds that may pass until the next replica is up
     :ivar monitor: seconds for which replicas must keep running once all are up
     :ivar replaced: replicas that get a new version; one failure while monitoring rolls the release back
+    :ivar were_running: those of them for which an exit with 0 is a failure too, as their old version was running
     :ivar created: replicas that are new; they may fail a few times, as while their database starts
     :ivar unplaced: units that had no machine before; the release does not wait for them
     :ivar migrations: units that run once in this release
@@ -140,6 +141,7 @@ class Release:
     timeout: int = 300
     monitor: int = 0
     replaced: tuple[str, ...] = ()
+    were_running: tuple[str, ...] = ()
     created: tuple[str, ...] = ()
     unplaced: tuple[str, ...] = ()
     migrations: tuple[str, ...] = ()
@@ -284,6 +286,11 @@ class Replica:
     error: str = ""
     outdated: bool = False
     last_error: str = ""
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether it has exited, well or not, and systemd will not start it again."""
+        return self.sub in ("exited", "failed")
 
 
 @dataclass(frozen=True)

@@ -245,7 +245,9 @@ KEYS: dict[str, Key] = {
     "services.*.pre_start": _HOOK,
     "services.*.pre_stop": _HOOK,
     "services.*.privileged": _option("--privileged"),
-    "services.*.profiles": Key("docker compose resolves it; `COMPOSE_PROFILES` says which count"),
+    "services.*.profiles": Key(
+        "docker compose resolves it; `COMPOSE_PROFILES` says which count, and `up` removes the others"
+    ),
     "services.*.provider": _refused("run the provided resource as a service"),
     "services.*.pull_policy": Key(
         "`pull`; what asks for a pull at times is `always`; `build` builds at each deployment"

@@ -83,6 +83,9 @@ def _bind(mount: Model, name: str, project: Project, paths: ProjectPaths, report
     if source.startswith("/"):
         extra = ",".join(["ro"] * read_only + [bind[key] for key in ("propagation", "selinux") if bind.get(key)])
         return [f"{source}:{target}{':' if extra else ''}{extra}"]
+    if source.startswith("~"):
+        hint = "write a relative path to confirm that, or an absolute one for a folder of the machine"
+        report.warn(place, f"{source} is copied from this computer into the cluster: {hint}")
     if bind.get("propagation") not in (None, "private", "rprivate"):
         report.warn(place, f"{bind['propagation']} is ignored for {source}: mount a /path of the machine")
     paths.add_mount(source, target, read_only)

@@ -124,6 +124,7 @@ class _Run:
         if plan.changes and not self._options.dry_run:
             plan = replace(plan, warnings=(*plan.warnings, *self._images.keep(plan.release.images)))
         self._observer.planned(plan)
+        self._note_exited(plan)
         replaced = list_served_certificates(self._state).intersection(plan.new_files)
         certificates = [one for one in files.files_of(deploy.deployment) if one.name in replaced] if replaced else []
         self._other_changes += [f"the certificate {file.name} is replaced" for file in certificates]
@@ -159,6 +160,14 @@ class _Run:
             if one.unreachable
         ]
         return deploy, replace(plan, warnings=(*warnings, *plan.warnings, *self._images.warnings, *silent))
+
+    def _note_exited(self, plan: ReleasePlan) -> None:
+        """Name the services that have ended well and are not run again, as a second deployment changes nothing."""
+        replicas = (unit for unit in self._state.own_units if unit.claims.container and unit.state == "launched")
+        exited = {unit.service for unit in replicas if any(one.sub == "exited" for one in unit.replicas)}
+        for name in sorted(exited - {change.service for change in plan.changes}):
+            hint = f"run it again with 'flotilla start {name}', or give it restart: always"
+            self._observer.note(f"{name} has exited, and stays so: {hint}")
 
     # the release
 

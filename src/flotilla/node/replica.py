@@ -22,6 +22,7 @@ from typing import Any
 from ..client.errors import CtlError
 from ..client.session import Session, local_machine_id, tell
 from ..common.atomic_file import write_atomic
+from ..common.backup_links import find_settings
 from ..common.backups import BackupState
 from ..common.layout import RUNTIME, UNIT_FILES
 from ..common.sd_notify import notify
@@ -29,7 +30,6 @@ from ..common.unit.name import expand
 from ..common.unit.records import SYSTEM_FOLDERS
 from ..common.volumes import covers, is_bind, is_folder, is_old_copy
 from . import restic
-from .backup_links import find_settings
 from .restic import GOES_ON, OLD, REPLACED, RESTORED, Backup, Repository
 from .storage import inspect_volume
 from .subfolders import open_below

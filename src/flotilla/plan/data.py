@@ -18,6 +18,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from ..common.machine_requests import Image
+from ..common.network import allowed_values
 from ..common.unit.records import SYSTEM_FOLDERS
 from ..common.volumes import is_folder, outermost, overlaps
 from ..spec import standby
@@ -136,6 +137,39 @@ def groups(services: Iterable[Service]) -> list[list[Service]]:
         merged = [member for group in with_own.values() for member in group]
         group_of |= {member.name: merged for member in merged}
     return list({id(group): group for group in group_of.values()}.values())
+
+
+def _intersect_metadata(group: Iterable[Service]) -> dict[str, set[str]]:
+    """Map each key of metadata that a service of a group asks for to the values that suit all of them."""
+    common: dict[str, set[str]] = {}
+    for service in (one for one in group if one.replicas != 0):
+        for key, values in allowed_values(service.constraints.metadata).items():
+            common[key] = common.get(key, values) & values
+    return common
+
+
+def find_metadata_errors(services: Iterable[Service]) -> list[str]:
+    """Return an error for each group that no machine can suit."""
+    return [
+        f"services {', '.join(sorted(one.name for one in group))} run on one machine, as they share data or follow one"
+        f" another, and their constraints ask for different values of {key}: give them the same"
+        for group in groups(services)
+        for key, values in _intersect_metadata(group).items()
+        if not values
+    ]
+
+
+def share_metadata(services: Sequence[Service]) -> list[Service]:
+    """Return the services with the metadata that their group asks for, as whichever comes first chooses its machine."""
+    found = {}
+    for group in groups(services):
+        common = _intersect_metadata(group)
+        metadata = tuple(sorted(f"{key}={value}" for key, values in common.items() for value in values))
+        # of several replicas without data, only the first one is followed
+        for one in (one for one in group if one.replicas in (None, 1) or (one.replicas and own_data(one))):
+            if allowed_values(one.constraints.metadata) != common:
+                found[one.name] = replace(one, constraints=replace(one.constraints, metadata=metadata))
+    return [found.get(service.name, service) for service in services]
 
 
 def _may_leave(service: Service) -> list[str]:

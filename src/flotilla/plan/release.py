@@ -37,7 +37,7 @@ from ..spec.request import Policy
 from ..spec.service import Service
 from . import guards, network, ordering, ports, project_files, standby, update_order
 from .claims import compute_claims
-from .data import warn_of_separate_data
+from .data import find_metadata_errors, warn_of_separate_data
 from .errors import Conflict
 from .ownership import Pending
 from .render import files, proxy, replica, units
@@ -207,6 +207,9 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
         base.units, gone, {name: unit.claims for name, unit in stored.items()}, state.release.description
     )
     undo = ordering.in_order(back, new, {name: unit.claims for name, unit in wanted.items()}, base.description)
+    replaced = tuple(
+        one.name for one in replicas if one.name in running and _list_commands(one) != _list_commands(running[one.name])
+    )
     had = state.own_network
     release = replace(
         base,
@@ -214,11 +217,8 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
         undo_network=had,
         undoes_network=rollback and had != base.network,
         undo=undo if rollback else (),
-        replaced=tuple(
-            one.name
-            for one in replicas
-            if one.name in running and _list_commands(one) != _list_commands(running[one.name])
-        ),
+        replaced=replaced,
+        were_running=tuple(name for name in replaced if {one.sub for one in running[name].replicas} == {"running"}),
         created=tuple(one.name for one in replicas if one.name not in running),
         unplaced=tuple(name for name, unit in stored.items() if unit.unplaced and name in wanted),
         migrations=tuple(unit.name for unit in changed if _is_migration(unit)),
@@ -307,6 +307,7 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
         plan,
         release=_with_certificates(replace(plan.release, monitor=monitor), deployment, state),
         errors=(
+            *find_metadata_errors(deployment.services),
             *volumes.errors,
             *update_order.find_errors(resolved.services),
             *without_standby,

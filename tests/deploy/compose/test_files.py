@@ -24,7 +24,9 @@ from flotilla.common.volumes import Volume
 from flotilla.compose import install
 from flotilla.compose.keys import KEYS, above
 from flotilla.fleetd.cluster.files import check as check_file
+from flotilla.plan.data import find_metadata_errors
 from flotilla.spec.container import ContainerConfig, Mount, Port, Ulimit
+from flotilla.spec.service import Constraints, Service
 
 
 def test_dollar_signs_are_what_they_are_in_the_file(files: Files) -> None:
@@ -390,6 +392,28 @@ def test_a_network_that_a_user_of_the_socket_would_miss_is_warned_of(files: File
     service = {"image": "x", "command": [option], "networks": ["n"], "volumes": ["/run/docker.sock:/docker.sock"]}
     warnings = files.read(json.dumps({"services": {"a": service}, "networks": {"n": {"name": "jobs"}}})).warnings
     assert sum("networks.n: the engine has no network jobs" in one for one in warnings) == count
+
+
+def test_services_that_share_a_volume_get_a_machine_that_suits_all(files: Files) -> None:
+    text = """
+services:
+  a: {image: x, volumes: ["out:/out"]}
+  b: {image: x, volumes: ["out:/out"], depends_on: [a], deploy: {placement: {constraints: [node.labels.disk == ssd]}}}
+  c: {image: x}
+volumes: {out: }
+"""
+    units = files.read(text).planned.units
+    assert {one["name"][:6] for one in units if "MachineMetadata=disk=ssd" in one["content"]} == {"shop-a", "shop-b"}
+    apart = [
+        Service(name=one, image="x", volumes=["out:/out"], constraints=Constraints(metadata=[f"disk={one}"]))
+        for one in ("ssd", "hdd")
+    ]
+    assert "different values of disk" in find_metadata_errors(apart)[0]
+
+
+def test_a_path_in_the_home_folder_is_warned_of(files: Files) -> None:
+    warnings = files.read('services: {a: {image: x, volumes: ["~/no-such-folder:/a"]}}').warnings
+    assert "~/no-such-folder is copied from this computer" in warnings[0]
 
 
 def test_folders_without_latin_letters_get_volumes_of_their_own(files: Files) -> None:

@@ -128,7 +128,8 @@ class Context:
         for word, name in zip(words, names, strict=True):
             if name not in known:
                 shown = ", ".join(short_name(self.name, one) for one in known) or "none"
-                raise CtlError(f"{self.name} has no service {word}; its services are: {shown}")
+                hint = "one with profiles is deployed only with COMPOSE_PROFILES"
+                raise CtlError(f"{self.name} has no service {word}; its services are: {shown} ({hint})")
         return names or known
 
 

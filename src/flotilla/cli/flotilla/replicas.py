@@ -138,10 +138,20 @@ def quietly(work: Callable[[], int]) -> int:
         return work()
 
 
+def _list_ended(unit: StoredUnit) -> list[str]:
+    """Return the machines on which a launched replica has ended, and stays so until it is restarted."""
+    return [
+        one.machine for one in unit.replicas if one.has_ended and unit.state == "launched" and unit.claims.container
+    ]
+
+
 def _start(context: Context, units: Sequence[StoredUnit]) -> int:
     """Launch units, each after those that it depends on; return 0 once they are up and all machines lead to them."""
     for group in group_by_level(units, context.state.release.description) or [[]]:
         goals = [_launch(context, unit.name) for unit in group]
+        for unit in group:
+            for machine in _list_ended(unit):
+                context.cluster.restart(unit.name, machine, context.state.release.timeout + 60)
         if status := quietly(partial(change.finish, context.session, goals, "start")):
             return status
         await_network(context.cluster, context.name)
@@ -191,7 +201,7 @@ def start_command(context: Context) -> int:
     services = _with_guests(context, _with_dependencies(context, named))
     if not any(_long_running(context, named, one) for one in ("loaded", "launched")):
         raise CtlError("nothing of that has a replica to start: see 'flotilla scale', or for a job 'flotilla run'")
-    down = [unit for unit in _long_running(context, services, "launched") if not unit.up]
+    down = [unit for unit in _long_running(context, services, "launched") if not unit.up or _list_ended(unit)]
     units = [*_long_running(context, services, "loaded"), *down]
     status = _start(context, units)
     _tell(context, () if status else units, "is started")

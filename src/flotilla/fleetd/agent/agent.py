@@ -20,12 +20,12 @@ from pathlib import Path
 from typing import Any
 
 from ... import etcd as e
+from ...common import backup_links
 from ...common.atomic_file import write_atomic
 from ...common.layout import installed
 from ...common.unit.file import parse_unit, requirements, serialize
 from ...common.unit.name import is_quadlet
 from ...common.unit.quadlet import pod_of
-from ...node import backup_links
 from ..cluster.files import Cipher, FileError, FileStore
 from ..cluster.keys import Keys
 from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Assignment, Unit, UnitState

@@ -15,7 +15,7 @@ from ...common.releases import (
     StoredUnit,
 )
 from ...common.unit import records
-from ...common.unit.actions import Action, Observation, judge
+from ...common.unit.actions import Action, Failure, Observation, judge
 from ...common.unit.progress import DONE, ENDED, has_failed
 from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Target, Unit, UnitState
 from ..engine.image import Image
@@ -61,6 +61,24 @@ def ends_running_job(image: Image, step: Iterable[Action]) -> bool:
         if one.before and Unit(one.name, one.before.options).is_job
     }
     return any(one.active == "activating" and jobs.get(one.name, one.hash) != one.hash for one in image.states.values())
+
+
+def list_failed(image: Image, step: Iterable[Action]) -> list[tuple[str, str]]:
+    """Return machine and name of each replica that a step leaves as it is, and that is down for good. No job is one."""
+    kept = (Unit(one.name, one.options) for one in step if (one.kind, one.state) == ("none", LAUNCHED))
+    hashes = {unit.name: unit.hash for unit in kept if not unit.is_job}
+    failed = (one for one in image.states.values() if (one.job, one.active) == (LAUNCHED, "failed"))
+    return [(one.machine, one.name) for one in failed if hashes.get(one.name) == one.hash]
+
+
+def find_exit(image: Image, names: Collection[str]) -> Failure | None:
+    """Return the failure of one of these replicas that has exited with 0, and stays so."""
+    for one in image.states.values():
+        if one.name in names and one.sub == "exited":
+            return Failure(
+                f"Unit {one.name} exited on machine {one.machine} after it had come up", one.name, one.machine
+            )
+    return None
 
 
 class FailureDetector:

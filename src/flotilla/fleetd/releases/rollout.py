@@ -52,7 +52,7 @@ from ..cluster.remote_exec import Request, ask_machine, execute
 from ..engine.engine import Engine
 from ..runtime.tasks import cancel_and_wait
 from . import history, transition
-from .observe import FailureDetector, ends_running_job, observe, with_names
+from .observe import FailureDetector, ends_running_job, find_exit, list_failed, observe, with_names
 from .store import ReleaseStore
 
 log = logging.getLogger(__name__)
@@ -63,6 +63,7 @@ GATHER = 0.02  # seconds in which changes that come together are judged together
 PROGRESS_SECONDS = 0.25  # least time between two writes of progress
 UNIT_SECONDS = 0.01  # least time between two judgements, for each unit that is waited for
 WRITE_UNITS = 32  # in one transaction
+STATE_SECONDS = 2.0  # in which the engine hears of a state that a machine has written
 LOG_SECONDS = 5.0
 LOG_LINE_MAX = 500
 
@@ -172,6 +173,8 @@ class Phase:
                     what = "turned unhealthy" if state.unhealthy else "failed"
                     text = f"Unit {name} {what} on machine {machine} after it had come up"
                     return await self._fail(release, Failure(text, name, machine))
+            if failure := find_exit(image, launched.intersection(release.were_running)):
+                return await self._fail(release, failure)
             if time.monotonic() < end:
                 await self._pause(end)
             elif failure := await self._unhealthy(allowed):
@@ -274,10 +277,23 @@ class Phase:
         claims = {unit.name: unit.claims for unit in units if unit.state != "absent"}
         for step in steps(self._actions(units)):
             await self._store_units(release, step, claims)
+            failed = list_failed(self._engine.image, step)
+            await asyncio.gather(*(self._start_again(*key, release.timeout) for key in failed))
             if failure := await self._wait(release, step, release.unplaced, done):
                 return failure
             done.update(action.name for action in step)
         return None
+
+    async def _start_again(self, machine: str, name: str, seconds: float) -> None:
+        """Start a replica that systemd has given up, as ``docker compose up`` does."""
+        before = self._engine.image.states.get((machine, name))
+        with suppress(e.EtcdError, TimeoutError):  # the wait that follows reports a replica that is still down
+            async with asyncio.timeout(seconds):
+                async for _answer in execute(self._store.etcd, self._store.keys, machine, Request("restart", name)):
+                    pass
+            async with asyncio.timeout(STATE_SECONDS):
+                while self._engine.image.states.get((machine, name)) == before:
+                    await self._engine.changed_since(self._engine.revision)
 
     async def _store_network(self, network: ApplicationNetwork) -> None:
         key = self._store.keys.network(self._name)

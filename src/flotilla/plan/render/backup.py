@@ -20,7 +20,8 @@ from .replica import FINAL_BACKUP_SECONDS, volumes_command
 from .unit_file import Sections
 
 # systemd's own grammar is wider; it has the last word when it loads the unit
-CALENDAR = re.compile(r"[A-Za-z0-9*:,./~ _+-]+")
+#: At most weekdays, date, time and zone: five fields are a line of cron.
+CALENDAR = re.compile(r" *[\w*:,./~+-]+( +[\w*:,./~+-]+){0,3} *", re.ASCII)
 FIRST = "1min"
 
 

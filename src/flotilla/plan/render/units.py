@@ -17,7 +17,7 @@ from ...spec.replica import PlacedFile
 from ...spec.service import Service
 from .. import project_files
 from ..claims import compute_claims
-from ..data import with_data
+from ..data import share_metadata, with_data
 from . import backup, files, floating, proxy
 from .replica import beside, render
 from .unit_file import Sections, list_options, own_section
@@ -89,7 +89,7 @@ def resolve(deployment: Deployment, versions: Mapping[str, str]) -> Deployment:
         )
         for one in deployment.proxies
     ]
-    services = with_data([resolved(one) for one in deployment.services])
+    services = with_data(share_metadata([resolved(one) for one in deployment.services]))
     return dataclasses.replace(deployment, services=services, proxies=proxies)
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from ..common.layout import UNIT_FILES
+from .layout import UNIT_FILES
 
 FOLDER = Path(UNIT_FILES).with_name("backups")
 
