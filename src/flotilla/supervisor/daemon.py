@@ -410,9 +410,9 @@ class Supervisor:
             errors.append(f"cannot read the network from etcd: {error}")
         await self._register.done()
         await asyncio.gather(
-            self._tunnel.done(), self._bridge.done(), self._certificates.done(), self._rules.done(is_urgent=True)
+            *(job.done(is_urgent=True) for job in (self._tunnel, self._bridge, self._certificates, self._rules))
         )
-        await self._routes.done()
+        await self._routes.done(is_urgent=True)
         view = self.view()
         present = {machine: peer for machine, peer in self._others().items() if machine in view.present}
         if doubtful := {one: peer for one, peer in present.items() if not self._links.get(one, Link("", "")).mtu}:

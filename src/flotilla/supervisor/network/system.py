@@ -129,11 +129,10 @@ class Job:
             retry = asyncio.get_running_loop().call_later(delay, self.kick) if self.error else None
             delay = min(2 * delay, RETRY_MOST) if self.error else RETRY_FIRST
             # on a busy machine more changes come together
-            await asyncio.sleep(min(time.monotonic() - begun, 0.2))
-            if (pause := self._due - BURST * self._interval - time.monotonic()) > 0:
-                with suppress(TimeoutError):  # the interval is over
-                    async with asyncio.timeout(pause):
-                        await self._urgent.wait()
+            pause = max(min(time.monotonic() - begun, 0.2), self._due - BURST * self._interval - time.monotonic())
+            with suppress(TimeoutError):  # the pause is over
+                async with asyncio.timeout(pause):
+                    await self._urgent.wait()
 
     async def _attempt(self) -> None:
         before = self.error
