@@ -289,8 +289,8 @@ class Replica:
 
     @property
     def has_ended(self) -> bool:
-        """Whether it has exited, well or not, and systemd will not start it again."""
-        return self.sub in ("exited", "failed")
+        """Whether it has exited, well or not, and systemd will not start it again. With an error it has not run."""
+        return self.sub in ("exited", "failed") and not self.error
 
 
 @dataclass(frozen=True)

@@ -14,7 +14,7 @@ import re
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple
+from typing import NamedTuple, Optional
 
 from .unit.records import CANNOT
 
@@ -163,7 +163,7 @@ class VolumeStatus:
     writers: tuple[str, ...] = ()
     saved_by: str = ""
     backup: str = ""
-    standby: StandbyStatus | None = None
+    standby: Optional[StandbyStatus] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
     may_be_left: bool = False
 
     @property

@@ -21,6 +21,7 @@ from ..common.machine_calls import CheckBackups, ListOutdatedUnits
 from ..common.machine_requests import Image, MachineReport, MachineRequest
 from ..common.releases import DEPLOYING, ClusterState, ImagePin, ReleaseStatus
 from ..plan import network
+from ..plan.data import share_metadata
 from ..plan.release import ReleasePlan, list_served_certificates
 from ..plan.render import backup, files
 from ..spec.deployment import Deployment
@@ -210,7 +211,7 @@ class _Run:
         versions = {name: plan.versions[file.name] for name, file in settings.items()}
         new = [
             one
-            for one in deployment.services
+            for one in share_metadata(deployment.services)
             if one.name in versions and versions[one.name] not in self._state.release.files
         ]
         checks = tuple(check for one in new for check in backup.checks(one, versions[one.name]))

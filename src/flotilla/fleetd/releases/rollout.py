@@ -278,22 +278,29 @@ class Phase:
         for step in steps(self._actions(units)):
             await self._store_units(release, step, claims)
             failed = list_failed(self._engine.image, step)
-            await asyncio.gather(*(self._start_again(*key, release.timeout) for key in failed))
+            results = await asyncio.gather(*(self._start_again(*key, release.timeout) for key in failed))
+            if failure := next(filter(None, results), None):
+                return failure
             if failure := await self._wait(release, step, release.unplaced, done):
                 return failure
             done.update(action.name for action in step)
         return None
 
-    async def _start_again(self, machine: str, name: str, seconds: float) -> None:
+    async def _start_again(self, machine: str, name: str, seconds: float) -> Failure | None:
         """Start a replica that systemd has given up, as ``docker compose up`` does."""
-        before = self._engine.image.states.get((machine, name))
+        before, request = self._engine.image.states.get((machine, name)), Request("restart", name)
         with suppress(e.EtcdError, TimeoutError):  # the wait that follows reports a replica that is still down
             async with asyncio.timeout(seconds):
-                async for _answer in execute(self._store.etcd, self._store.keys, machine, Request("restart", name)):
-                    pass
+                answers = [one async for one in execute(self._store.etcd, self._store.keys, machine, request)]
+            if answers[-1].code:
+                why = " ".join("".join(one.text for one in answers).split())[:LOG_LINE_MAX]
+                return Failure(
+                    f"Unit {name} failed on machine {machine}, and does not start again: {why}", name, machine
+                )
             async with asyncio.timeout(STATE_SECONDS):
                 while self._engine.image.states.get((machine, name)) == before:
                     await self._engine.changed_since(self._engine.revision)
+        return None
 
     async def _store_network(self, network: ApplicationNetwork) -> None:
         key = self._store.keys.network(self._name)
