@@ -230,10 +230,16 @@ def test_what_docker_refuses_leaves_all_as_it_is(lab: Lab, apps: Deployments) ->
     assert "refused" not in lab.on(lab.hosts[0], "fleetctl list-unit-files")
     deploy()
     before = apps.containers(*lab.hosts)
-    said = deploy(", devices: [/dev/nothing]", fails=True)
-    assert "its new version did not come up, and the old one still runs" in said
-    assert 'error gathering device information while adding custom device "/dev/nothing"' in said
-    assert apps.containers(*lab.hosts) == before
+    outcomes = {
+        ", deploy: {update_config: {order: start-first}}": "did not come up, and the old one still runs",
+        # a single replica that listens on no port stops first
+        "": "the old one was stopped for it, and was started again",
+    }
+    for order, outcome in outcomes.items():
+        said = deploy(f", devices: [/dev/nothing]{order}", fails=True)
+        assert outcome in said
+        assert 'error gathering device information while adding custom device "/dev/nothing"' in said
+        assert apps.containers(*lab.hosts) == before
     deploy(service_state="absent")
 
 
