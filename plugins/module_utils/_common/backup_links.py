@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from .atomic_file import link_atomic
 from .layout import UNIT_FILES
 
 FOLDER = Path(UNIT_FILES).with_name("backups")
@@ -19,9 +20,7 @@ def set_link(folder: Path, unit: str, settings: str) -> None:
         (folder / unit).unlink(missing_ok=True)
         return
     folder.mkdir(exist_ok=True)
-    (draft := folder / ".new").unlink(missing_ok=True)
-    draft.symlink_to(settings)
-    draft.replace(folder / unit)
+    link_atomic(folder / unit, settings)
 
 
 def find_settings(unit: str) -> str:

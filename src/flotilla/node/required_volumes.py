@@ -15,6 +15,8 @@ import os
 from collections.abc import Callable, Collection
 from pathlib import Path
 
+from ..common.atomic_file import link_atomic
+
 FOLDER = "/run/fleet/volumes"
 
 
@@ -25,8 +27,7 @@ def _names(folder: str) -> list[str]:
 def require(unit: str, name: str, path: str) -> None:
     """Have a unit start only while a volume is at this path, unless it may leave its data. Raises OSError."""
     if unit and os.path.isdir(f"{FOLDER}/{unit}"):
-        os.symlink(path, draft := f"{FOLDER}/{unit}/.{os.getpid()}")
-        os.replace(draft, f"{FOLDER}/{unit}/{name}")
+        link_atomic(Path(f"{FOLDER}/{unit}/{name}"), path)
 
 
 def hint(name: str) -> str:

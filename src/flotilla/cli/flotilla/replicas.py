@@ -31,6 +31,7 @@ from ...spec import order
 from ...spec.container import ContainerConfig
 from ...spec.deployment import Deployment
 from ...spec.replica import OneOff
+from ...spec.service import Service
 from ..fleetctl import change, journal, remote, restart
 from ..fleetctl.commands import COMMANDS
 from .context import Context, short_name
@@ -111,18 +112,23 @@ def run_command(context: Context) -> int:
     return call(ssh.command(context.session.machine(machine).primary_ip, [shlex.join(words)]), keep_input=True)
 
 
+def _read_services(context: Context) -> Sequence[Service]:
+    """Return the services of the current release."""
+    deployment = Deployment.from_json(context.state.release.description)
+    return deployment.services if deployment else ()
+
+
 def _with_guests(context: Context, named: list[str]) -> list[str]:
     """Return these services, and those in their namespaces, which stop and start with them."""
-    services, deployment = list(named), Deployment.from_json(context.state.release.description)
-    for service in order.in_order(deployment.services) if deployment else ():
+    services = list(named)
+    for service in order.in_order(_read_services(context)):
         services += [service.name] if service.joins in services and service.name not in services else []
     return services
 
 
 def _with_dependencies(context: Context, services: list[str]) -> list[str]:
     """Return these services and those that they depend on, which docker compose starts with them."""
-    deployment = Deployment.from_json(context.state.release.description)
-    known = deployment.services if deployment else ()
+    known = _read_services(context)
     return services + [name for one in known if one.name in services for name in order.find_needed(one, known)]
 
 
