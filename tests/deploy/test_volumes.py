@@ -45,8 +45,16 @@ def test_data_that_a_machine_has_get_a_record_and_the_units_do_not_depend_on_it(
     found = service_plan([NOTES], reports=[report("one"), report("two", volumes=("notes",)), SILENT])
     assert found.plan.volumes == (Volume("notes", "two", "shop"),)
     assert found.units == service_plan([NOTES]).units
-    (error,) = service_plan([NOTES], reports=[report(name, volumes=("notes",)) for name in ("one", "two")]).errors
-    assert error.startswith("service notes cannot tell which notes it means, that on machine one or two")
+
+
+def test_the_hint_for_a_volume_on_two_machines_keeps_both() -> None:
+    reports = [report(name, volumes=("notes",)) for name in ("aa", "bb")]
+    (error,) = service_plan([NOTES], reports=reports).errors
+    assert error.startswith("service notes cannot tell which notes it means, that on machine aa or bb")
+    assert "constraints.machine_id" in error
+    assert "volume rm" not in error
+    chosen = service_plan([{**NOTES, "constraints": {"machine_id": "bb"}}], reports=reports)
+    assert (chosen.errors, sorted(one.machine for one in chosen.plan.volumes)) == ([], ["aa", "bb"])
 
 
 def test_machines_are_asked_for_folders_too() -> None:

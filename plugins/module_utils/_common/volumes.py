@@ -316,7 +316,7 @@ class VolumeIndex:
 def _ambiguous(name: str, machines: Iterable[str]) -> str:
     return (
         f"{CANNOT}tell which {name} it means, that on machine {' or '.join(sorted(machines))}: choose the machine"
-        " (MachineID=, constraints.machine_id), or remove the other one with 'flotilla volume rm'"
+        " (MachineID=, constraints.machine_id); the data on the others stay where they are"
     )
 
 
