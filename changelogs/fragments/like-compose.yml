@@ -8,3 +8,6 @@ bugfixes:
   - The engine shows published ports as exposed, and a service that runs once has docker compose's container name.
   - A volume with a name of one letter keeps its ``name`` and options.
   - Any of the services that share data may have ``constraints.machine_id``.
+  - >-
+    ``flotilla ls`` counts stopped and exited replicas as down.
+  - The error for a volume that several machines have no longer advises removing one of them.

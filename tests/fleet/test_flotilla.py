@@ -398,6 +398,26 @@ def test_scale_stop_and_start(shop: Shop) -> None:
     assert len(shop.cluster.running()) == 3
 
 
+def test_ls_counts_stopped_and_exited_replicas_as_down(shop: Shop) -> None:
+    def read_count() -> str:
+        return shop.ok("ls").splitlines()[1].split()[1]
+
+    async def exit_api() -> None:
+        (machine,) = (one for one in shop.cluster.machines if "shop-api@1.service" in one.systemd.active)
+        machine.agent.on_state("shop-api@1.service", ActiveState("", "active", "exited"))
+
+    shop.write(1, "api: {image: x}, job: {image: x}")
+    with (shop.folder / "compose.yaml").open("a") as file:
+        file.write("\nx-flotilla: {job: {schedule: daily}}")
+    shop.ok("up")
+    assert read_count() == "4/4", "three replicas and the timer; a job that waits for its time is not down"
+    shop.ok("stop", "web")
+    assert read_count() == "2/4"
+    shop.cluster.run(exit_api())
+    wait("the exit to count", SECONDS, lambda: read_count() == "1/4")
+    assert "shop-api has exited" in shop.ok("up", "--dry-run")
+
+
 def test_volumes_go_only_when_the_user_has_seen_them_and_agrees(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     shop.cluster.volumes["b"] = {"shop_data", "other"}
     shop.up(1, "db: {image: db, volumes: ['data:/data']}")

@@ -316,6 +316,12 @@ class StoredUnit:
     last_machine: str = ""
     claims: Claims = NO_CLAIMS
 
+    @property
+    def has_exited(self) -> bool:
+        """Whether a container that is to run all the time has ended with 0, and is not started again."""
+        is_replica = bool(self.claims.container) and self.state == "launched"
+        return is_replica and any(one.sub == "exited" for one in self.replicas)
+
 
 @dataclass(frozen=True)
 class ClusterMachine:
@@ -386,12 +392,12 @@ class ClusterState:
 
 @dataclass(frozen=True)
 class ApplicationSummary:
-    """One line of ``flotilla ls``: how many of the application's launched units are up, and its latest release."""
+    """One line of ``flotilla ls``: the latest release, and how many of the launched or stopped units are up."""
 
     name: str
     latest: ReleaseStatus
     up: int = 0
-    launched: int = 0
+    units: int = 0
 
 
 @dataclass(frozen=True)

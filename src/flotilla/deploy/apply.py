@@ -164,8 +164,7 @@ class _Run:
 
     def _note_exited(self, plan: ReleasePlan) -> None:
         """Name the services that have ended well and are not run again, as a second deployment changes nothing."""
-        replicas = (unit for unit in self._state.own_units if unit.claims.container and unit.state == "launched")
-        exited = {unit.service for unit in replicas if any(one.sub == "exited" for one in unit.replicas)}
+        exited = {unit.service for unit in self._state.own_units if unit.has_exited}
         for name in sorted(exited - {change.service for change in plan.changes}):
             hint = f"run it again with 'flotilla start {name}', or give it restart: always"
             self._observer.note(f"{name} has exited, and stays so: {hint}")

@@ -84,13 +84,12 @@ def ls_command(context: Context) -> int:
             "state": one.latest.state,
             "created": one.latest.created,
             "units_up": one.up,
-            "units": one.launched,
+            "units": one.units,
         }
         for one in summaries
     ]
     rows = [
-        [one.name, f"{one.up}/{one.launched}", one.latest.number, one.latest.state, _when(one.latest)]
-        for one in summaries
+        [one.name, f"{one.up}/{one.units}", one.latest.number, one.latest.state, _when(one.latest)] for one in summaries
     ]
     print_records(context, records, [["NAME", "UNITS UP", "RELEASE", "STATE", "CREATED"], *rows])
     return 0

@@ -16,6 +16,7 @@ from ...common.releases import (
 )
 from ...common.unit import records
 from ...common.unit.actions import Action, Failure, Observation, judge
+from ...common.unit.file import runs_once
 from ...common.unit.progress import DONE, ENDED, has_failed
 from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Target, Unit, UnitState
 from ..engine.image import Image
@@ -65,10 +66,10 @@ def ends_running_job(image: Image, step: Iterable[Action]) -> bool:
 
 def list_failed(image: Image, step: Iterable[Action]) -> list[tuple[str, str]]:
     """Return machine and name of each replica that a step leaves as it is, and that is down for good. No job is one."""
-    kept = (Unit(one.name, one.options) for one in step if (one.kind, one.state) == ("none", LAUNCHED))
-    hashes = {unit.name: unit.hash for unit in kept if not unit.is_job}
+    kept = {one.name: Unit(one.name, one.options) for one in step if (one.kind, one.state) == ("none", LAUNCHED)}
     failed = (one for one in image.states.values() if (one.job, one.active) == (LAUNCHED, "failed"))
-    return [(one.machine, one.name) for one in failed if hashes.get(one.name) == one.hash]
+    pairs = ((one, kept[one.name]) for one in failed if one.name in kept)
+    return [(one.machine, one.name) for one, unit in pairs if unit.hash == one.hash and not unit.is_job]
 
 
 def find_exit(image: Image, names: Collection[str]) -> Failure | None:
@@ -147,6 +148,13 @@ def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUni
             )
         units.append(stored)
     return tuple(units)
+
+
+def count_units(units: Collection[StoredUnit]) -> tuple[int, int]:
+    """Return how many units are up, and of how many. Templates and jobs that wait for a timer do not count."""
+    launched = [unit for unit in units if unit.state == LAUNCHED]
+    stopped = [unit for unit in units if unit.state == LOADED and not runs_once(unit.options)]
+    return sum(unit.up and not unit.has_exited for unit in launched), len(launched) + len(stopped)
 
 
 def cluster_machines(image: Image, peers: Mapping[str, Peer]) -> tuple[ClusterMachine, ...]:

@@ -25,7 +25,7 @@ from ...common.releases import (
 from ...common.unit.records import BUILT
 from ...common.volumes import Volume
 from ..cluster.files import FileStore, is_versioned
-from ..cluster.model import LAUNCHED, decode_all, decode_record, encode_record
+from ..cluster.model import decode_all, decode_record, encode_record
 from ..engine.image import Image
 from ..engine.notices import missed
 from ..volumes.store import merge_record, record_volumes
@@ -125,12 +125,12 @@ class ReleaseStore:
         """Return all applications by name."""
         image = await self._image()
         names = {*image.applications}
-        launched = [unit for unit in observe.stored_units(image, names) if unit.state == LAUNCHED]
+        units = observe.stored_units(image, names)
         summaries = []
         for name in sorted(names):
-            own = [unit for unit in launched if unit.application == name]
+            own = [unit for unit in units if unit.application == name]
             if latest := image.applications[name].latest:
-                summaries.append(ApplicationSummary(name, latest, sum(unit.up for unit in own), len(own)))
+                summaries.append(ApplicationSummary(name, latest, *observe.count_units(own)))
         return summaries
 
     async def wait(self, name: str, is_news: Callable[[Application], bool], seconds: float) -> Application:
