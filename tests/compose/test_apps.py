@@ -230,8 +230,9 @@ def test_what_docker_refuses_leaves_all_as_it_is(lab: Lab, apps: Deployments) ->
     assert "refused" not in lab.on(lab.hosts[0], "fleetctl list-unit-files")
     deploy()
     before = apps.containers(*lab.hosts)
+    start_first = ", deploy: {update_config: {order: start-first}}"
     outcomes = {
-        ", deploy: {update_config: {order: start-first}}": "did not come up, and the old one still runs",
+        start_first: "its new version did not come up, and the old one still runs",
         # a single replica that listens on no port stops first
         "": "the old one was stopped for it, and was started again",
     }
