@@ -22,9 +22,10 @@ from ...src.flotilla.client.errors import CtlError, UnreachableError
 from ...src.flotilla.common import codec
 from ...src.flotilla.common.unit.file import serialize
 from ...src.flotilla.deploy import operations
-from ...src.flotilla.deploy.application import Application, Sources
+from ...src.flotilla.deploy.application import Application
 from ...src.flotilla.deploy.apply import Options, Outcome, apply
 from ...src.flotilla.deploy.follow import Observer
+from ...src.flotilla.deploy.sources import Sources
 from ...src.flotilla.plan.release import ReleasePlan, differs
 from ...src.flotilla.plan.render.replica import build_spec
 from ...src.flotilla.spec.deployment import Deployment

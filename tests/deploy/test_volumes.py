@@ -16,7 +16,7 @@ from support.planning import Planned, StillCluster, plan_sources, report, servic
 from flotilla.common.machine_calls import ListResources, RemoveContainers, StopContainers
 from flotilla.common.machine_requests import ForeignContainer, Listener
 from flotilla.common.volumes import Volume
-from flotilla.deploy.application import Sources
+from flotilla.deploy.sources import Sources
 from flotilla.plan.release import plan_rollback
 from flotilla.spec.request import Policy
 

@@ -29,7 +29,7 @@ from flotilla.common.unit.claim import Claims
 from flotilla.common.unit.file import requirements, serialize
 from flotilla.common.unit.name import expand
 from flotilla.common.volumes import BACKUP, STANDBY, MovePlan, StoredSnapshot, Volume
-from flotilla.deploy.application import Sources
+from flotilla.deploy.sources import Sources
 from flotilla.etcd import KV, WatchEvent
 from flotilla.fleetd.cluster.keys import Keys
 from flotilla.fleetd.cluster.model import Machine, Target, Unit, encode_machine

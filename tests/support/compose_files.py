@@ -12,8 +12,9 @@ from typing import Any
 
 from flotilla.common import codec
 from flotilla.common.machine_requests import Image
-from flotilla.compose.project import read_project
-from flotilla.deploy.application import Sources
+from flotilla.compose.config import read_config
+from flotilla.compose.project import ComposeProject
+from flotilla.deploy.sources import Sources
 from flotilla.spec.container import ContainerConfig
 from flotilla.spec.deployment import Build, read_descriptions
 from flotilla.spec.proxy import Proxy
@@ -87,11 +88,11 @@ class Files:
         planned = plan_sources(Sources(name, paths, parent, variables or {}, proxies=proxies), still)
         if planned.errors:
             return Plan(planned)
-        project = read_project(paths, parent, name, variables or {})
-        imported = project.translate(
-            still.state(project.name), still.images, None, read_descriptions(Proxy, proxies, [])
+        config = read_config(paths, parent, name, variables or {})
+        imported = ComposeProject(config).translate(
+            still.state(config.name), still.images, None, read_descriptions(Proxy, proxies, [])
         )
-        return Plan(planned, project.name, imported.services, imported.proxies, imported.builds, imported.configs)
+        return Plan(planned, config.name, imported.services, imported.proxies, imported.builds, imported.configs)
 
     def described(self, *texts: str, **more: Any) -> Described:
         """The services, by their names in the files."""

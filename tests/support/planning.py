@@ -30,10 +30,11 @@ from flotilla.common.unit.claim import NO_CLAIMS
 from flotilla.common.unit.file import parse_unit, serialize
 from flotilla.common.unit.records import FILES
 from flotilla.common.volumes import Volume, VolumeStatus
-from flotilla.deploy.application import Application, Sources
+from flotilla.deploy.application import Application
 from flotilla.deploy.apply import Options, apply
 from flotilla.deploy.errors import RefusedError
 from flotilla.deploy.follow import Observer
+from flotilla.deploy.sources import Sources
 from flotilla.plan import planner
 from flotilla.plan.release import Known, ReleasePlan, list_served_certificates
 from flotilla.plan.render.files import files_of

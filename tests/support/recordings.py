@@ -26,7 +26,7 @@ from compose.images import IMAGES
 
 from flotilla.common import codec
 from flotilla.common.machine_requests import Image
-from flotilla.deploy.application import Sources
+from flotilla.deploy.sources import Sources
 from flotilla.spec.project_files import unpack
 from support import docker_compose
 from support.commands import ROOT

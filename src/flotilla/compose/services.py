@@ -142,16 +142,6 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     )
 
 
-def unknown_keys(source: Source, said: str) -> list[str]:
-    """Return an error for each further unknown key: docker compose, whose message is ``said``, names only one."""
-    report, reported = Report(source), set(re.findall(r"[\w-]+", said))
-    for content in source.contents():
-        for place in keys.places(content):
-            if not place.key and not reported.issuperset(place.path.split(".")):
-                report.refuse(place.path, "this key is also unknown: correct or remove it")
-    return report.errors
-
-
 def _is_ignored(place: keys.Place, source: Source) -> bool:
     """Whether a value asks for something that does not happen."""
     key = keys.KEYS[place.key]

@@ -8,12 +8,12 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 
 from ..common.machine_requests import Image, MachineReport
 from ..common.releases import ClusterState
-from ..compose.install import ComposeError
-from ..compose.project import ComposeProject, read_project
+from ..compose.config import Config
+from ..compose.project import ComposeProject
 from ..plan.data import with_image_volumes
 from ..plan.errors import Conflict
 from ..plan.validation import name_errors, validate
@@ -22,48 +22,25 @@ from ..spec.proxy import Proxy
 from ..spec.service import Service
 from .checkout import commit_of
 from .errors import RefusedError
-
-
-@dataclass(frozen=True)
-class Sources:
-    """What the user has given.
-
-    :ivar name: of the application; "" for the one that docker compose gives to the files
-    :ivar compose: paths of compose files or their folders, relative to ``folder``
-    :ivar variables: for those files, beside the environment and ``.env``
-    :ivar services: dictionaries with the keys of :class:`~.spec.service.Service`
-    :ivar proxies: dictionaries with the keys of :class:`~.spec.proxy.Proxy`
-    :ivar variables_hint: where the user can set a variable that is missing; "" for the environment and ``.env``
-    """
-
-    name: str = ""
-    compose: Sequence[str] = ()
-    folder: str = "."
-    variables: Mapping[str, object] = field(default_factory=dict)
-    services: Sequence[object] = ()
-    proxies: Sequence[object] = ()
-    variables_hint: str = ""
+from .sources import Sources
 
 
 class Application:
-    """Sources that have been read from the disk. Raises RefusedError if docker compose rejects them."""
+    """Sources that have been read from the disk. Raises RefusedError if docker compose rejects them.
 
-    def __init__(self, sources: Sources) -> None:
+    :param config: their compose files, if the caller has read them already
+    """
+
+    def __init__(self, sources: Sources, config: Config | None = None) -> None:
         self._sources = sources
-        self._project: ComposeProject | None = None
-        if sources.compose:
-            variables = {key: str(value) for key, value in sources.variables.items()}
-            try:
-                self._project = read_project(sources.compose, sources.folder, sources.name, variables)
-            except ComposeError as error:
-                raise RefusedError(error.args) from None
-        self.name = self._project.name if self._project else sources.name
+        self._project = ComposeProject(config or sources.read_compose()) if sources.compose else None
+        self.name = self._project.config.name if self._project else sources.name
         if errors := name_errors(self.name):
             raise RefusedError(errors)
 
     def commit(self) -> str:
         """Return the git commit that the sources are from, or ""."""
-        return commit_of(self._project.project.folder if self._project else self._sources.folder)
+        return commit_of(self._project.config.folder if self._project else self._sources.folder)
 
     def deployment(self, state: ClusterState, images: Mapping[str, Image]) -> tuple[Deployment, list[str]]:
         """Return the valid deployment, and warnings. Raises RefusedError.
@@ -102,12 +79,12 @@ class Application:
     ) -> tuple[Deployment, list[str]]:
         imported = project.translate(state, images, None, others.proxies)
         places = (
-            self._sources.variables_hint or f"in the environment or in {os.path.join(project.project.folder, '.env')}"
+            self._sources.variables_hint or f"in the environment or in {os.path.join(project.config.folder, '.env')}"
         )
         errors = [
             f"variable {name} has no value: set it {places}; write ${{{name}:-}} if it may be empty, and $$ for a"
             " dollar sign"
-            for name in project.unset
+            for name in project.config.unset
         ]
         if errors := errors + imported.errors:
             raise RefusedError(errors)
@@ -129,4 +106,4 @@ class Application:
             imported.uncopied,
             imported.trees,
         )
-        return deployment, [*imported.warnings, *project.warnings]
+        return deployment, [*imported.warnings, *project.config.warnings]

@@ -16,11 +16,12 @@ from ..plan.release import ReleasePlan
 from ..spec import keys
 from ..spec.keys import key
 from ..spec.request import Policy
-from .application import Application, Sources
+from .application import Application
 from .apply import Options, apply
 from .build import run_build
 from .errors import RefusedError
 from .follow import Observer
+from .sources import Sources
 
 _VARIABLES_HINT = (
     "in the repository's .env, or in service_compose_variables of git_variables and run from_git.yml again"

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import functools
 import json
 import math
 import typing as t
@@ -67,7 +68,8 @@ def key(
     return dataclasses.field(default=default, repr=not secret, metadata=metadata)
 
 
-def keys_of(kind: t.Any) -> dict[str, tuple[str, t.Any, Key]]:
+@functools.cache
+def keys_of(kind: t.Any) -> Mapping[str, tuple[str, t.Any, Key]]:
     """Map each key of a dataclass, as users write it, to the name of its field, its type and its :class:`Key`."""
     types = annotations_of(kind)
     declared = [(field.name, field.metadata["key"]) for field in dataclasses.fields(kind) if "key" in field.metadata]
@@ -101,7 +103,7 @@ def empty_errors(kind: t.Any, given: Mapping[str, object]) -> Iterator[tuple[str
 
 def find_choice_errors(record: t.Any, path: str = "") -> Iterator[str]:
     """Yield an error for each key of a dataclass, at any depth, whose value is none of its choices."""
-    for name, (field, _type, declared) in keys_of(type(record)).items():
+    for name, (field, _type, declared) in keys_of(record.__class__).items():
         value = getattr(record, field)
         if declared.choices and value not in (*declared.choices, getattr(type(record), field)):
             yield f"{path}{name} is {_shown(value)}: give one of {', '.join(declared.choices)}"
@@ -115,7 +117,7 @@ def read(kind: type[T], given: object, errors: list[str], path: str = "") -> T |
     :param errors: gets a sentence for each key or value that does not fit
     :param path: of the dictionary within the description, with a dot behind it
     """
-    keys, before = keys_of(kind), len(errors)
+    keys, before = keys_of(t.cast("t.Any", kind)), len(errors)
     if not isinstance(given, Mapping):
         # the value is not shown, as it may be a password
         errors.append(f"{path.rstrip('.') or 'it'} is not a dictionary: give one with {', '.join(keys)}")

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import argparse
+from functools import cache
 from typing import Any, NoReturn
 
 from ... import __version__
@@ -62,6 +63,14 @@ def _add_common(parser: argparse.ArgumentParser, taken: str = "") -> None:
         value: dict[str, Any] = {"action": "store_const", "const": "true"} if flag.default is False else {}
         text = flag.text if flag.name in _SHOWN_FLAGS and parser.prog == "flotilla" else hidden
         parser.add_argument(f"--{flag.name}", dest=flag.name, default=hidden, help=text, **value)
+
+
+@cache
+def _make_common(taken: str = "") -> Parser:
+    """Return the parent of the verbs' parsers: to add its flags to each of them would take twice as long."""
+    common = Parser(prog="flotilla COMMAND", add_help=False)
+    _add_common(common, taken)
+    return common
 
 
 def _add_format(parser: argparse.ArgumentParser) -> None:
@@ -127,9 +136,9 @@ def _add_volume(parent: argparse.ArgumentParser) -> None:
             help=text,
             description=f"{text[0].upper()}{text[1:]}.",
             epilog=f"example:\n  flotilla volume {example}",
+            parents=[_make_common()],
         )
         own.set_defaults(target=f"{module}:{name}_command")
-        _add_common(own)
         if name != "ls":
             own.add_argument("--machine", default="", help="its machine, if several have a volume of that name")
         if name in ("rm", "restore"):
@@ -173,10 +182,13 @@ def parser() -> Parser:
 
     def verb(name: str, module: str, text: str, example: str, services: bool = False) -> argparse.ArgumentParser:
         own = verbs.add_parser(
-            name, help=text, description=f"{text[0].upper()}{text[1:]}.", epilog=f"example:\n  flotilla {example}"
+            name,
+            help=text,
+            description=f"{text[0].upper()}{text[1:]}.",
+            epilog=f"example:\n  flotilla {example}",
+            parents=[_make_common("f" if name == "logs" else "")],
         )
         own.set_defaults(target=f"{module}:{name}_command")
-        _add_common(own, "f" if name == "logs" else "")
         if services:
             own.add_argument("services", nargs="*", metavar="SERVICE", help="default: all")
         return own

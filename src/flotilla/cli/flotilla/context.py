@@ -10,7 +10,7 @@ import contextlib
 import os
 import sys
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
 
@@ -19,12 +19,35 @@ from ...client.errors import CtlError, UsageError
 from ...client.flags import Flag, Options
 from ...client.session import Session
 from ...common.releases import APPLICATION_NAME, ClusterState
+from ...deploy.errors import RefusedError
 from ..fleetctl.commands import GLOBAL_FLAGS, NEUTRAL
 from ..fleetctl.main import complete_options
 from .arguments import CONNECTION_FLAGS
 
 if TYPE_CHECKING:
-    from ...deploy.application import Application
+    from ...compose.config import Config
+    from ...deploy.sources import Sources
+
+
+@contextlib.contextmanager
+def _in_background(work: Callable[[], object]) -> Iterator[None]:
+    """Call a function in a thread while the block runs. Its CtlError is raised if the block raises nothing."""
+    errors: list[CtlError] = []
+
+    def run() -> None:
+        try:
+            work()
+        except CtlError as error:
+            errors.append(error)
+
+    thread = threading.Thread(target=run, daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        thread.join()
+    if errors:
+        raise errors[0]
 
 
 class Context:
@@ -58,53 +81,35 @@ class Context:
         for name, value in values.items():
             self.session.options.put(name.replace("_", "-"), value)
 
-    @contextlib.contextmanager
-    def _connecting(self) -> Iterator[None]:
-        """Open the ssh tunnel while the block runs: it takes as long as reading a compose file."""
-        errors: list[CtlError] = []
+    @property
+    def sources(self) -> Sources:
+        """The compose files that the command line means."""
+        from ...deploy.sources import Sources
 
-        def connect() -> None:
-            try:
-                self.session.connect()
-            except CtlError as error:
-                errors.append(error)
-
-        thread = threading.Thread(target=connect, daemon=True)
-        thread.start()
-        try:
-            yield
-        finally:
-            thread.join()
-        if errors:
-            raise errors[0]
+        return Sources(self._name, self.files or ["."])
 
     @cached_property
-    def application(self) -> Application:
+    def config(self) -> Config:
         """The compose files, read. Raises CtlError."""
-        with self._connecting():
-            from ...deploy.application import Application, Sources
+        with _in_background(self.session.connect):  # an ssh tunnel takes as long
+            return self.sources.read_compose()
 
-            return Application(Sources(self._name, self.files or ["."]))
-
-    def prepare(self) -> Application | None:
-        """Read the application for ``up`` before its module is imported, so that ssh connects during the imports."""
-        return self.application if self.arguments.verb == "up" else None
+    def read_ahead(self, meanwhile: Callable[[], object]) -> Config:
+        """Return :attr:`config`, and call a function while ssh and docker compose work for it. Raises CtlError."""
+        with _in_background(meanwhile):
+            return self.config
 
     @property
     def name(self) -> str:
         """The name of the application: that of -p, or the one that docker compose gives to the files."""
-        if not self._name:
-            from ...deploy.errors import RefusedError
-
-            try:
-                return self.application.name
-            except RefusedError as error:
-                raise CtlError(
-                    f"{'; '.join(error.errors)}; or name the application with -p, from 'flotilla ls'"
-                ) from None
-        if not APPLICATION_NAME.fullmatch(self._name):
-            raise UsageError(f'--project-name is "{self._name}": use up to 64 letters, digits, ".", "_" and "-"')
-        return self._name
+        try:
+            name = self._name or self.config.name
+        except RefusedError as error:
+            raise CtlError(f"{'; '.join(error.errors)}; or name the application with -p, from 'flotilla ls'") from None
+        if not APPLICATION_NAME.fullmatch(name):
+            what = "--project-name" if self._name else "the name of the compose project"
+            raise UsageError(f'{what} is "{name}": use up to 64 letters, digits, ".", "_" and "-"')
+        return name
 
     @cached_property
     def state(self) -> ClusterState:

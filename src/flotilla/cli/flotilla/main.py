@@ -12,6 +12,7 @@ from __future__ import annotations
 import gc
 import sys
 from contextlib import closing
+from functools import partial
 from importlib import import_module
 
 from ...client.errors import CtlError, UsageError
@@ -28,9 +29,11 @@ def _run(argv: list[str]) -> int:
             main_parser.print_help()
             return 0
         module, _colon, function = arguments.target.partition(":")
+        load = partial(import_module, f".{module}", __package__)
         with closing(Context(arguments)) as context:
-            context.prepare()
-            status = int(getattr(import_module(f".{module}", __package__), function)(context))
+            if arguments.verb == "up":
+                context.read_ahead(meanwhile=load)
+            status = int(getattr(load(), function)(context))
         sys.stdout.flush()
     except (UsageError, CtlError) as error:
         sys.stdout.flush()

@@ -18,6 +18,7 @@ from ...common.machine_calls import InspectImages, PullImages
 from ...common.machine_requests import MachineRequest
 from ...common.releases import MONITORING, ROLLED_BACK, ClusterMachine
 from ...deploy import operations
+from ...deploy.application import Application
 from ...deploy.apply import Options, Outcome, apply
 from ...deploy.build import run_build
 from ...deploy.follow import Observer
@@ -107,7 +108,7 @@ def up_command(context: Context) -> int:
         allow_downtime=given.allow_downtime,
         builder=partial(_build, context),
     )
-    application = context.application
+    application = Application(context.sources, context.config)
     _release(context, lambda observer: apply(application, context.cluster, options, observer))
     return 0
 
