@@ -9,7 +9,7 @@ import asyncio
 import json
 import threading
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, TypeVar
@@ -52,7 +52,6 @@ from flotilla.common.releases import Application, Release
 from flotilla.etcd import op_put
 from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.api.registry import Registry
-from flotilla.fleetd.cluster import remote_exec
 from flotilla.fleetd.cluster.files import Cipher, FileStore
 from flotilla.fleetd.cluster.model import UnitState, encode_record
 from flotilla.fleetd.cluster.remote_exec import Answer, Request, ask_machine, machine_request
@@ -316,8 +315,7 @@ class ReleaseCluster:
 def release_cluster(etcd_url: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ReleaseCluster]:
     cluster = ReleaseCluster(etcd_url, folder)
     cluster.spy_on_monitoring(monkeypatch)
-    monkeypatch.setattr(remote_exec, "open_channel", lambda _etcd, _keys: nullcontext(cluster.execute))
-    for module in (rollout, images, remote_exec):
+    for module in (rollout, images):
         monkeypatch.setattr(module, "execute", lambda _etcd, _keys, machine, request: cluster.execute(machine, request))
     thread = threading.Thread(target=cluster.loop.run_forever, daemon=True)
     thread.start()

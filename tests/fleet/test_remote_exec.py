@@ -13,14 +13,11 @@ from pathlib import Path
 import pytest
 from support.etcd import EtcdProcess
 
-from flotilla.common.machine_calls import ListUnhealthyUnits
 from flotilla.common.machine_requests import MachineRequest
-from flotilla.common.unit.faults import Health
-from flotilla.etcd import Etcd, EtcdError, Unreachable, WatchEvent, op_put
+from flotilla.etcd import Etcd, EtcdError, op_put
 from flotilla.fleetd.cluster import remote_exec
 from flotilla.fleetd.cluster.keys import Keys
 from flotilla.fleetd.cluster.remote_exec import Answer, Executor, Request, RequestError, command, execute, run
-from flotilla.fleetd.host import supervisor_client
 from flotilla.fleetd.runtime.rate_limit import RateLimit
 
 ME = "a" * 32
@@ -70,61 +67,6 @@ async def test_the_error_stream_spoils_no_report(
     (tmp_path / "systemd-run").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     assert (await remote_exec.ask_this_machine(MachineRequest.of())).failure == failure
-
-
-async def test_requests_of_one_channel_get_their_own_answers_and_are_deleted(etcd: tuple[Etcd, Keys]) -> None:
-    client, keys = etcd
-    async with remote_exec.open_channel(client, keys) as run_there:
-
-        async def read_status(unit: str) -> str:
-            return "".join([one.text async for one in run_there(ME, Request("status", unit))]).split()[-1]
-
-        units = [f"u{number}.service" for number in range(5)]
-        _other, *texts = await asyncio.gather(whole(etcd, Request("status", "other.service")), *map(read_status, units))
-        assert texts == units
-        assert len({kv.lease for kv in (await client.prefix(keys.prefix)).kvs}) == 1
-        async with asyncio.timeout(10):
-            while (await client.prefix(keys.request(ME))).kvs:  # noqa: ASYNC110 (a test)
-                await asyncio.sleep(0.1)
-    assert not (await client.prefix(keys.prefix)).kvs
-
-
-async def test_a_silent_machine_loses_its_request_while_another_still_works(
-    etcd: tuple[Etcd, Keys], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    (client, keys), silent = etcd, "b" * 32
-
-    async def read_health() -> Health:
-        async with aclosing(client.watch(keys.request(silent), 0)) as batches:
-            while not any(change.kv is None for change in await anext(batches)):
-                pass
-        return Health()
-
-    monkeypatch.setattr(supervisor_client, "read_health", read_health)
-    monkeypatch.setattr(remote_exec, "FIRST_ANSWER_SECONDS", 3.0)
-    reports = await remote_exec.ask_machines(client, keys, [silent, ME], MachineRequest.of(ListUnhealthyUnits()))
-    failures = {machine: report.failure for machine, report in reports.items()}
-    assert failures == {ME: "", silent: f"machine {silent} did not answer in 3 s"}
-
-
-@pytest.mark.parametrize("has_begun", [False, True])
-async def test_a_lost_watch_is_reported_for_the_machines_of_its_round_alone(
-    etcd: tuple[Etcd, Keys], monkeypatch: pytest.MonkeyPatch, has_begun: bool
-) -> None:
-    await whole(etcd, Request("status", "u.service"))  # the machine has its own watch by now
-
-    async def watch(_prefix: str, _revision: int) -> AsyncIterator[tuple[WatchEvent, ...]]:
-        del etcd[0].watch  # the next watch is a real one
-        if has_begun:
-            yield ()
-            await asyncio.sleep(0.1)
-        raise Unreachable("the watch is lost")
-
-    etcd[0].watch = watch  # type: ignore[method-assign]
-    monkeypatch.setattr(supervisor_client, "read_health", lambda: asyncio.sleep(0, Health()))
-    monkeypatch.setattr(remote_exec, "MACHINES_AT_ONCE", 2)
-    reports = await remote_exec.ask_machines(*etcd, ["b" * 32, "c" * 32, ME], MachineRequest.of(ListUnhealthyUnits()))
-    assert [report.failure for report in reports.values()] == ["the watch is lost", "the watch is lost", ""]
 
 
 async def test_journal_lines(etcd: tuple[Etcd, Keys]) -> None:

@@ -34,7 +34,7 @@ from ...common.unit.name import quote
 from ...plan.errors import PlanError
 from ...spec.request import REQUEST_MAX, ReleaseRequest
 from ..cluster.files import File, FileError, FileStore, is_versioned
-from ..cluster.remote_exec import ask_machines
+from ..cluster.model import Machine
 from ..releases import history
 from ..releases.admission import Admission
 from ..releases.store import ConflictError, MixedVersionsError, ReleaseStore
@@ -45,6 +45,7 @@ from .handlers import BODY_MAX
 from .registry import Registry
 
 WAIT_SECONDS = 20.0  # for which a request for news is held
+MACHINES_AT_ONCE = 32
 
 
 def _name(request: web.Request) -> str:
@@ -196,6 +197,12 @@ class Applications:
 
     async def _ask_machines(self, wanted: MachineRequest) -> tuple[MachineReport, ...]:
         machines = [one for one in await self._registry.machines() if not wanted.machines or one.id in wanted.machines]
-        by_id = await ask_machines(self._registry.etcd, self._registry.keys, [one.id for one in machines], wanted)
-        reports = (replace(by_id[one.id], machine=one.id, name=one.name or one.id[:8]) for one in machines)
+        limit = asyncio.Semaphore(MACHINES_AT_ONCE)
+
+        async def ask(machine: Machine) -> MachineReport:
+            async with limit:
+                report = await self._registry.ask(machine.id, wanted)
+            return replace(report, machine=machine.id, name=machine.name or machine.id[:8])
+
+        reports = await asyncio.gather(*map(ask, machines))
         return tuple(sorted(reports, key=lambda report: report.name))

@@ -18,10 +18,9 @@ import math
 import secrets
 import time
 from asyncio.subprocess import DEVNULL, PIPE, STDOUT
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import aclosing, asynccontextmanager, nullcontext, suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import aclosing, suppress
 from dataclasses import asdict, dataclass, replace
-from functools import partial
 from typing import Any
 
 from ... import etcd as e
@@ -63,8 +62,6 @@ OUTPUTS = (
 LEASE_SECONDS = 15
 CHUNK = 256 * 1024  # bytes of text in one answer; etcd takes requests of 1.5 MiB
 GATHER = 0.1
-MACHINES_AT_ONCE = 32
-WITHDRAW_SECONDS = 0.3
 FIRST_ANSWER_SECONDS = 10.0
 ANSWER_MOST = 4 * 2**20  # bytes of an answer after which it is cut; a followed journal has no end
 JOURNALS_BURST = 4 * ANSWER_MOST
@@ -100,10 +97,6 @@ class Answer:
 
     text: str
     code: int | None = None
-
-
-#: Has the machine with this id run a request, and yields the pieces of its answer.
-RunThere = Callable[[str, Request], AsyncIterator[Answer]]
 
 
 class RequestError(ValueError):
@@ -396,28 +389,6 @@ async def run(request: Request, service: str = "", data: bytes = b"") -> AsyncGe
             await process.wait()
 
 
-@asynccontextmanager
-async def _watch_answers(client: e.Etcd, prefix: str) -> AsyncIterator[tuple[Lease, Batches]]:
-    """Give a lease for requests, which ends with the block, and the changes below a prefix. Raises EtcdError."""
-    lease = await Lease.grant(client, LEASE_SECONDS)
-    keeper = asyncio.create_task(lease.keep())
-    try:
-        # The watch comes before any request: etcd serves one that begins in the past only every 100 ms.
-        async with aclosing(client.watch(prefix, 0)) as batches:
-            await _await_batch(batches, "etcd")
-            yield lease, batches
-    finally:
-        await cancel_and_wait(keeper)
-        # the lease expires by itself
-        with suppress(e.EtcdError):
-            await client.lease_revoke(lease.id)
-
-
-async def _put_request(lease: Lease, key: str, request: Request) -> None:
-    record = json.dumps({**asdict(request), "lease": str(lease.id)}, sort_keys=True)
-    await lease.etcd.txn([], [e.op_put(key, record, lease.id)])
-
-
 async def execute(client: e.Etcd, keys: Keys, machine_id: str, request: Request) -> AsyncIterator[Answer]:
     """Have a machine run it; the pieces of its answer, the last with an exit status.
 
@@ -426,86 +397,29 @@ async def execute(client: e.Etcd, keys: Keys, machine_id: str, request: Request)
     """
     command(request)
     number = secrets.token_hex(8)
-    async with _watch_answers(client, keys.answer(machine_id, number)) as (lease, batches):
-        await _put_request(lease, keys.request(machine_id, number), request)
-        async for answer in _read_answers(batches, machine_id):
-            yield answer
-
-
-class _Channel:
-    """Requests to several machines under one lease, whose answers come over one watch."""
-
-    def __init__(self, keys: Keys, lease: Lease, batches: Batches) -> None:
-        self._keys, self._lease = keys, lease
-        self._queues: dict[str, asyncio.Queue[e.WatchEvent | e.EtcdError]] = {}
-        self._tasks = [asyncio.create_task(self._dispatch(batches))]
-
-    async def aclose(self) -> None:
-        await cancel_and_wait(*self._tasks)
-
-    async def _dispatch(self, batches: Batches) -> None:
-        """Pass each answer to its request, and the loss of the watch to all of them."""
-        try:
-            async for batch in batches:
-                for change in batch:
-                    if queue := self._queues.get(f"{change.key.rpartition('/')[0]}/"):
-                        queue.put_nowait(change)
-        except e.EtcdError as error:
-            for queue in self._queues.values():
-                queue.put_nowait(error)
-
-    async def execute(self, machine_id: str, request: Request) -> AsyncIterator[Answer]:
-        """Yield what :func:`execute` does."""
-        number = secrets.token_hex(8)
-        key, prefix = self._keys.request(machine_id, number), self._keys.answer(machine_id, number)
-        self._queues[prefix] = asyncio.Queue()
-        try:
-            await _put_request(self._lease, key, request)
-            async for answer in _read_answers(self._receive(prefix), machine_id):
+    # Machines cannot share a lease: etcd lets a user add a key to it only if that user may write all its other keys.
+    lease = await Lease.grant(client, LEASE_SECONDS)
+    keeper = asyncio.create_task(lease.keep())
+    try:
+        record = json.dumps({**asdict(request), "lease": str(lease.id)}, sort_keys=True)
+        # The watch comes first: etcd serves one that begins in the past only every 100 ms.
+        async with aclosing(client.watch(keys.answer(machine_id, number), 0)) as batches:
+            await _await_batch(batches, "etcd")
+            await client.txn([], [e.op_put(keys.request(machine_id, number), record, lease.id)])
+            async for answer in _read_answers(batches, machine_id):
                 yield answer
-        finally:
-            self._tasks.append(asyncio.create_task(self._withdraw(key)))
-
-    async def _withdraw(self, key: str) -> None:
-        """Delete a request that has ended, so that its machine does not run it later, or again after a restart."""
-        await asyncio.sleep(WITHDRAW_SECONDS)  # mostly the lease ends first, which deletes all of them in one write
-        # it ends with the lease
+                if answer.code is not None:
+                    break
+    finally:
+        await cancel_and_wait(keeper)
+        # the lease expires by itself
         with suppress(e.EtcdError):
-            await self._lease.etcd.txn([], [e.op_delete(key)])
-
-    async def _receive(self, prefix: str) -> Batches:
-        while not isinstance(item := await self._queues[prefix].get(), e.EtcdError):
-            yield (item,)
-        raise item
+            await client.lease_revoke(lease.id)
 
 
-@asynccontextmanager
-async def open_channel(client: e.Etcd, keys: Keys) -> AsyncIterator[RunThere]:
-    """Give a function like :func:`execute`, whose calls share one lease and one watch. Raises EtcdError."""
-    async with (
-        _watch_answers(client, keys.all("answer")) as (lease, batches),
-        aclosing(_Channel(keys, lease, batches)) as channel,
-    ):
-        yield channel.execute
-
-
-async def ask_machines(
-    client: e.Etcd, keys: Keys, machine_ids: Sequence[str], wanted: MachineRequest
-) -> dict[str, MachineReport]:
-    """Return by machine what :func:`ask_machine` does. They are asked in rounds of ``MACHINES_AT_ONCE``."""
-    reports: list[MachineReport] = []
-    while ids := machine_ids[len(reports) :][:MACHINES_AT_ONCE]:
-        # a channel also receives the answers to all other requests, which does not pay for one machine
-        channel = open_channel(client, keys) if len(ids) > 1 else nullcontext(partial(execute, client, keys))
-        try:
-            async with channel as run_there:
-                reports += await asyncio.gather(*(ask_machine(run_there, one, wanted) for one in ids))
-        except e.EtcdError as error:
-            reports += [MachineReport(unreachable=str(error))] * len(ids)
-    return dict(zip(machine_ids, reports, strict=True))
-
-
-async def ask_machine(run_there: RunThere, machine_id: str, wanted: MachineRequest) -> MachineReport:
+async def ask_machine(
+    run_there: Callable[[str, Request], AsyncIterator[Answer]], machine_id: str, wanted: MachineRequest
+) -> MachineReport:
     """Return a machine's report, without its id and name; that of one which does not answer says why."""
     request = Request("machine", "", body=json.dumps(encode_request(replace(wanted, machines=()))))
     try:
@@ -546,5 +460,3 @@ async def _read_answers(batches: Batches, machine_id: str) -> AsyncIterator[Answ
             first = False
             record = json.loads(change.kv.value)
             yield Answer(str(record.get("text", "")), record.get("code"))
-            if record.get("code") is not None:
-                return

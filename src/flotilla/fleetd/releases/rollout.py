@@ -15,6 +15,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import Any, cast
 
 from ... import etcd as e
@@ -47,7 +48,7 @@ from ...common.unit.actions import (
 )
 from ...common.unit.claim import Claims
 from ..cluster.model import LAUNCHED, JobState, RecordError, Unit, encode_record, encode_unit
-from ..cluster.remote_exec import Request, ask_machines, execute
+from ..cluster.remote_exec import Request, ask_machine, execute
 from ..engine.engine import Engine
 from ..runtime.tasks import cancel_and_wait
 from . import history, transition
@@ -322,7 +323,8 @@ class Phase:
 
     async def _ask(self, machines: Iterable[str], request: MachineRequest) -> dict[str, MachineReport]:
         """Return the reports by machine. That of one which does not answer is empty, and fails no release."""
-        return await ask_machines(self._store.etcd, self._store.keys, sorted(machines), request)
+        ids, run_there = sorted(machines), partial(execute, self._store.etcd, self._store.keys)
+        return dict(zip(ids, await asyncio.gather(*(ask_machine(run_there, one, request) for one in ids)), strict=True))
 
     async def _store_units(self, release: Release, step: Sequence[Action], claims: Mapping[str, Claims]) -> None:
         # A machine that has given up an update tries it again when the unit has another revision.
