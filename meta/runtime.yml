@@ -13,6 +13,7 @@ action_groups:
     - etcd_wait
     - fleet_etcd_users
   fleet:
+    - backup
     - deploy
     - fleet_file
     - fleet_machine
@@ -20,5 +21,6 @@ action_groups:
     - fleet_request
     - fleet_unit
     - fleet_unit_info
+    - restore
     - volume
     - volume_info

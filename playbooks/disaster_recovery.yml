@@ -1,7 +1,7 @@
 ---
 # Rebuilds a cluster of which all machines are lost, on new ones: docs/disaster-recovery.md.
 #   ansible-playbook -i INVENTORY flotilla.cluster.disaster_recovery -e etcd_restore_snapshot=FILE -e etcd_confirm=<etcd_token>
-# It needs the cluster's secrets (pki_directory), a snapshot of etcd, and the backups of the services.
+# It needs the cluster's secrets (pki_directory), a snapshot of etcd, and the backups of the applications.
 - name: Check the inventory
   ansible.builtin.import_playbook: plays/require_hosts.yml
   vars:
@@ -44,7 +44,7 @@
 
     - name: Restore the volumes of the lost machines from their backups
       ansible.builtin.command:
-        argv: ["{{ __flotilla_look.host.folders.commands }}/flotilla", volume, restore, --lost, --yes]
+        argv: ["{{ __flotilla_look.host.folders.commands }}/flotilla", restore, --lost, --yes]
       register: __restored
       changed_when: __restored.stdout | length > 0
       run_once: true
@@ -62,7 +62,7 @@
              | map('dict2items') | map('selectattr', 'key', '==', 'name') | map('list') | map('items2dict') }}
       register: __started
       until: __started is succeeded
-      # a service starts within half a minute after another one has restored the volumes that they share
+      # a service of another application may have waited for these
       retries: 4
       delay: 10
       run_once: true

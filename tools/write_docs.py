@@ -30,6 +30,7 @@ from flotilla.client.flags import Flag  # noqa: E402
 from flotilla.compose import extension  # noqa: E402
 from flotilla.compose.keys import KEYS  # noqa: E402
 from flotilla.spec.keys import keys_of  # noqa: E402
+from flotilla.spec.protection import SETTINGS  # noqa: E402
 from flotilla.spec.proxy import Proxy  # noqa: E402
 from flotilla.spec.service import Service  # noqa: E402
 
@@ -200,6 +201,14 @@ def list_extension_options() -> dict[str, Any]:
     return options
 
 
+def list_application_options() -> dict[str, Any]:
+    """Return the keys that x-flotilla takes for the whole application, in the same form."""
+    return {
+        name: {"type": "dict", "description": kind.__doc__, "options": options_of(kind)}
+        for name, kind in SETTINGS.items()
+    }
+
+
 def build_schema(option: Spec) -> dict[str, Any]:
     """Return the JSON Schema of an option. What comes from a variable of compose is a string, whatever it means."""
     kind = option.get("elements", option["type"])
@@ -219,10 +228,15 @@ def build_schema(option: Spec) -> dict[str, Any]:
 def format_extension_schema() -> str:
     """Return the JSON Schema of a compose file that checks its section x-flotilla, and allows all else."""
     service = {"type": "dict", "description": "A service of this file.", "options": list_extension_options()}
+    # a service may have the name of such a key
+    of_service = {"$ref": f"#/properties/{extension.OURS}/additionalProperties"}
+    own = {name: {"anyOf": [build_schema(one), of_service]} for name, one in list_application_options().items()}
     schema = {
         "$schema": "http://json-schema.org/draft-07/schema#",
         "$comment": "Written by make docs.",
-        "properties": {extension.OURS: {"type": "object", "additionalProperties": build_schema(service)}},
+        "properties": {
+            extension.OURS: {"type": "object", "properties": own, "additionalProperties": build_schema(service)}
+        },
     }
     return json.dumps(schema, indent=1) + "\n"
 
@@ -249,6 +263,12 @@ def with_service_keys(specs: str) -> str:
         }
         for variable, kind in (("service_list", Service), ("service_proxies", Proxy))
     }
+    for name, option in list_application_options().items():
+        entries[f"service_{name}"] = {
+            "short_description": f"Keys of service_{name}",
+            "description": f"{option['description']} Tasks cannot include this entry point.",
+            "options": option["options"],
+        }
     text = "".join(f"{line}\n" for line in _yaml_lines(entries, "  "))
     markers = r"(?s)(  # keys: written by `make docs`[^\n]*\n).*(  # end of keys)"
     return re.sub(markers, lambda match: f"{match[1]}{text}{match[2]}", specs)
@@ -291,7 +311,8 @@ def pages() -> Iterator[tuple[Path, str]]:
     yield from with_pki_directory()
     parts = [(ROOT / "docs/fleetctl.md", "commands", reference())]
     parts.append((ROOT / "docs/from-compose.md", "keys", keys_table(KEYS)))
-    of_extension = tables(list_extension_options(), (extension.OURS, "SERVICE"))
+    of_services = tables(list_extension_options(), (extension.OURS, "SERVICE"))
+    of_extension = [*of_services, *tables(list_application_options(), (extension.OURS,))]
     parts.append((ROOT / "docs/x-flotilla.md", "keys", "\n\n".join(map("\n".join, of_extension)) + "\n"))
     yield ROOT / "docs/x-flotilla.schema.json", format_extension_schema()
     texts = {SERVICE_SPECS: with_service_keys(SERVICE_SPECS.read_text())}

@@ -25,3 +25,7 @@
     - __accept_done.delta | default(none) is not none
     # these get their users of etcd next
     - not __machines_are_new | default(false)
+
+- name: accept_registry | Correct the records of volumes
+  ansible.builtin.include_tasks: reconcile_volumes.yml
+  when: __accept_machine.machine is defined

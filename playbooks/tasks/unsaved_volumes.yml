@@ -6,7 +6,7 @@
 
 - name: unsaved_volumes | Find volumes without a backup
   ansible.builtin.command:
-    argv: ["{{ __unsaved_host.host.folders.library }}/node", volumes, unsaved]
+    argv: ["{{ __unsaved_host.host.folders.library }}/node", unsaved-volumes]
   register: __unsaved
   changed_when: false
   # the last task warns of a failure; no volume is removed either way

@@ -33,7 +33,7 @@ ABOUT = [
         "secret_recovery",
         "secret_rotation",
     ),
-    *("groups", "secret_encryption", "service_packages", "site", "status", "untracked", "volume_restore"),
+    *("groups", "secret_encryption", "service_packages", "site", "status", "untracked"),
 ]
 
 

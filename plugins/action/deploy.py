@@ -20,6 +20,7 @@ from ..plugin_utils import _package  # noqa: F401  # pylint: disable=unused-impo
 from ...src.flotilla.client.applications import Cluster, Request
 from ...src.flotilla.client.errors import CtlError, UnreachableError
 from ...src.flotilla.common import codec
+from ...src.flotilla.common.releases import Clone
 from ...src.flotilla.common.unit.file import serialize
 from ...src.flotilla.deploy import operations
 from ...src.flotilla.deploy.application import Application
@@ -29,6 +30,7 @@ from ...src.flotilla.deploy.sources import Sources
 from ...src.flotilla.plan.release import ReleasePlan, differs
 from ...src.flotilla.plan.render.replica import build_spec
 from ...src.flotilla.spec.deployment import Deployment
+from ...src.flotilla.spec.protection import SETTINGS, parse_duration
 from ...src.flotilla.spec.request import Policy
 from ..plugin_utils import _variables
 from ..plugin_utils._build import build_on_host
@@ -43,6 +45,17 @@ ARGUMENTS: dict[str, dict[str, t.Any]] = {
     # the engine checks these, and shows no value that may be a password
     "services": {"type": "list", "default": []},
     "proxies": {"type": "list", "default": []},
+    "backup": {"type": "dict", "default": {}},
+    "verify": {"type": "dict", "default": {}},
+    "clone": {
+        "type": "dict",
+        "options": {
+            "source": {"type": "str", "required": True},
+            "lifetime": {"type": "str"},
+            "host": {"type": "str", "default": ""},
+            "allow": {"type": "list", "elements": "str", "default": []},
+        },
+    },
     "state": {"type": "str", "choices": ["present", "absent"], "default": "present"},
     "pull": {"type": "str", "choices": ["", "missing", "always", "never"], "default": ""},
     "timeout": {"type": "int", "default": Policy.timeout},
@@ -95,6 +108,12 @@ def removed_by_misspelling(asked: Values, variables: t.Collection[str], plan: Re
         if meant in variables and not asked[option]
         for name in difflib.get_close_matches(meant, unknown, 3, 0.85)
     ]
+
+
+def _read_clone(given: Values) -> Clone:
+    if (seconds := parse_duration(given["lifetime"]) if given["lifetime"] else 0) is None:
+        raise CtlError(f"clone.lifetime is {given['lifetime']!r}: give a duration such as 90m, 12h or 3d")
+    return Clone(given["source"], seconds, given["host"], tuple(sorted({*given["allow"]})))
 
 
 def _format_specs(description: str) -> dict[str, str]:
@@ -160,6 +179,7 @@ class ActionModule(ActionBase):
         sources = Sources(
             asked["name"], compose, folder, asked["compose_variables"], asked["services"], asked["proxies"], hint
         )
+        sources = dataclasses.replace(sources, settings={name: asked[name] for name in SETTINGS if asked[name]})
         application, template = Application(sources), t.cast("t.Any", self._templar).template
         options = Options(
             Policy(asked["timeout"], asked["monitor"], asked["rollback"], asked["new_volumes"], asked["adopt"]),
@@ -169,6 +189,7 @@ class ActionModule(ActionBase):
             allow_downtime=asked["allow_downtime"],
             probe_image=str(template(variables.get("docker_probe_image", Options.probe_image))),
             builder=(lambda build, _machine: build_on_host(self, build, temporary=True)) if asked["build"] else None,
+            clone=asked["clone"] and _read_clone(asked["clone"]),
             check=lambda plan: removed_by_misspelling(asked, variables, plan),
         )
         if asked["state"] == "absent":
@@ -184,6 +205,6 @@ class ActionModule(ActionBase):
             "release": status.number if status and not outcome.plan.release.removes else 0,
             "changes": [dataclasses.asdict(change) for change in outcome.plan.changes],
             "addresses": list(outcome.plan.release.addresses),
-            "warnings": [*outcome.plan.warnings, *misspelt],
+            "warnings": [*outcome.plan.warnings, *misspelt, *filter(None, [outcome.describe_clone()])],
             **({"diff": diff_of(outcome)} if self._task.diff else {}),
         }

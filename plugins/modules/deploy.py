@@ -49,8 +49,38 @@ options:
     type: list
     elements: dict
     default: []
+  backup:
+    description: The application's backups, with the keys of C(service_backup) of that role.
+    type: dict
+    default: {}
+  verify:
+    description: The verification of its copies, with the keys of C(service_verify) of that role.
+    type: dict
+    default: {}
+  clone:
+    description:
+      - Makes it a clone, which starts with a copy of another application's data, and shares nothing with that.
+      - B(It holds that application's data and passwords.) Later runs keep the data that it has.
+    type: dict
+    suboptions:
+      source:
+        description: The name of that application, which has a standby or a backup.
+        type: str
+        required: true
+      lifetime:
+        description: How long after its last release it is removed with its volumes, such as V(3d).
+        type: str
+      host:
+        description: The host name at which it answers.
+        type: str
+        default: ""
+      allow:
+        description: What it may use although others do, as for C(flotilla up --allow).
+        type: list
+        elements: str
+        default: []
   state:
-    description: V(absent) removes the application and its history, but not its volumes.
+    description: V(absent) removes the application and its history, but its volumes only if it is a clone.
     type: str
     choices: [present, absent]
     default: present

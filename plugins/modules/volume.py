@@ -8,9 +8,9 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: volume
-short_description: Move, copy, restore or remove a volume of a cluster
+short_description: Move, copy or remove a volume of a cluster
 description:
-  - Does what C(flotilla volume) does with C(move), C(cp), C(restore) and C(rm). Empty volumes are made by the units
+  - Does what C(flotilla volume) does with C(move), C(cp) and C(rm). Empty volumes are made by the units
     that use them.
   - A move copies the volume while its units run, stops them, copies the rest, and waits until they are up again. All
     volumes of these units move together.
@@ -34,13 +34,6 @@ options:
         is made as a copy of that. Otherwise it is ignored.
       - To bring a folder of the controller, first copy it to the machine.
     type: str
-  restore_from:
-    description:
-      - If the volume's machine is away, another one takes the volume over, with the data of its newest backup or its
-        standby copy. B(What was written since is lost.) Otherwise it is ignored.
-      - The playbook C(flotilla.cluster.volume_restore) restores a backup in place.
-    type: str
-    choices: [backup, standby]
   state:
     description:
       - With V(absent), the volume is removed B(with its data). That is refused while a unit uses it.
@@ -59,6 +52,7 @@ extends_documentation_fragment:
   - flotilla.cluster._fleet
 seealso:
   - module: flotilla.cluster.volume_info
+  - module: flotilla.cluster.restore
   - module: flotilla.cluster.fleet_machine
 """
 
@@ -75,12 +69,6 @@ EXAMPLES = r"""
     name: shop_data
     machine: core-03
     copy_of: /opt/shop/pgdata
-  run_once: true
-
-- name: Go on from the last backup if the database's machine is lost
-  flotilla.cluster.volume:
-    name: shop_data
-    restore_from: backup
   run_once: true
 
 - name: Remove the data of an application that has ended
@@ -114,7 +102,6 @@ def main() -> None:
             "machine": {"type": "str"},
             "source": {"type": "str", "default": ""},
             "copy_of": {"type": "str"},
-            "restore_from": {"type": "str", "choices": ["backup", "standby"]},
             "state": {"type": "str", "choices": ["present", "absent"], "default": "present"},
             "timeout": {"type": "float", "default": 3600.0},
         },

@@ -9,11 +9,17 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: volume_info
 short_description: Read where the volumes of a cluster are
-description: Returns the volumes and writable folders that the cluster knows, the same as C(flotilla volume ls) shows.
+description: Returns all volumes, writable folders and copies that machines have, as C(flotilla volume ls) shows.
 options:
   application:
     description: Return only those of the application with this name.
     type: str
+  refresh:
+    description:
+      - Whether all machines first say what they have, which needs the role operator. The cluster corrects its records
+        by that, as it does by itself every hour and after changes.
+    type: bool
+    default: false
 extends_documentation_fragment:
   - flotilla.cluster._attributes.info_module
   - flotilla.cluster._attributes
@@ -30,10 +36,16 @@ EXAMPLES = r"""
   flotilla.cluster.volume_info:
     application: shop
   register: shop
-  failed_when: shop.volumes | rejectattr('last_backup') | length > 0
+  failed_when: shop.volumes | selectattr('units') | rejectattr('last_backup') | length > 0
 """
 
 RETURN = r"""
+failures:
+  description: With O(refresh), why machines have not said what they have. Their volumes are as last reported.
+  returned: success
+  type: list
+  elements: str
+  sample: []
 volumes:
   description: The volumes, by name and machine. The old copies that moves have left come last.
   returned: success
@@ -44,6 +56,20 @@ volumes:
       description: Its name in docker or podman, or the path of a folder.
       type: str
       sample: shop_data
+    kind:
+      description:
+        - V(volume) for data by which services are placed, also when they are set aside. Otherwise V(standby) for a
+          standby copy, V(global) for the data of a global service, or V(unmanaged).
+      type: str
+      sample: volume
+    copy_of:
+      description: For a copy, and for data that were set aside, the name of the volume; else empty.
+      type: str
+      sample: ""
+    missing:
+      description: Whether its machine has reported that it lacks the data.
+      type: bool
+      sample: false
     application:
       description: The application that it belongs to; empty for other units and for external volumes.
       type: str
@@ -61,7 +87,7 @@ volumes:
       type: bool
       sample: true
     generation:
-      description: A number that grows whenever it changes machines.
+      description: A number that grows whenever it changes machines, or is restored.
       type: int
       sample: 1
     size:
@@ -74,7 +100,7 @@ volumes:
       elements: str
       sample: [shop-db@1.service]
     last_backup:
-      description: When its newest backup was made, in ISO 8601; empty if it has none.
+      description: When its newest backup was made, in ISO 8601; empty without one that would survive its machine.
       type: str
       sample: "2026-12-20T03:30:00+00:00"
     moving_to:
@@ -82,13 +108,21 @@ volumes:
       type: str
       sample: ""
     standby:
-      description: The name of the host that has its standby copy, or empty.
+      description: The name of the host to which a failover would work now, or empty.
       type: str
       sample: core-02
     last_standby_copy:
-      description: When that copy was made, in ISO 8601, or empty.
+      description: When its standby copy was made, in ISO 8601, or empty.
       type: str
       sample: "2026-12-20T10:41:07+00:00"
+    standby_verified:
+      description: When a clone of its standby copy was last started, in ISO 8601; empty if never, or if that failed.
+      type: str
+      sample: "2026-12-20T04:00:41+00:00"
+    backup_verified:
+      description: The same for its backup.
+      type: str
+      sample: ""
     loss:
       description: What a failover of the last day has lost, or empty.
       type: str
@@ -98,7 +132,7 @@ volumes:
       type: str
       sample: ""
     error:
-      description: Why its last move or standby copy has failed, or empty.
+      description: What is wrong with it or with its copies, or empty.
       type: str
       sample: ""
 """
@@ -111,9 +145,14 @@ from ..module_utils._http import answer
 
 
 def main() -> None:
-    spec = {**FLEET_ARGUMENTS, **RETRY_ARGUMENTS, "application": {"type": "str"}}
+    spec = {
+        **FLEET_ARGUMENTS,
+        **RETRY_ARGUMENTS,
+        "application": {"type": "str"},
+        "refresh": {"type": "bool", "default": False},
+    }
     module = AnsibleModule(argument_spec=spec, supports_check_mode=True)
-    answer(module, lambda: {"volumes": read_volumes(module.params)})
+    answer(module, lambda: read_volumes(module.params))
 
 
 if __name__ == "__main__":

@@ -10,9 +10,11 @@ import json
 import subprocess
 from pathlib import Path
 
-from backup.server import cluster_with_server, url
+from support.backup_server import Server, serve_backups
 from support.lab import Lab, words
 from support.project_folder import Project
+from support.restored import restore
+from support.shop_with_data import IDLE, Shop
 from support.wait import wait
 
 SITE = "shop.example"
@@ -20,21 +22,20 @@ SERVE = """test -e /data/started || echo 1$$RANDOM$$RANDOM >/data/started
 cp /run/secrets/word /data/started /www; exec httpd -f -p 80 -h /www"""
 
 
-def shop(lab: Lab, certificate: str, key: str) -> dict[str, str]:
-    """A site whose volume waits for its machine, one that restores itself, and one that has no backup."""
+def describe(server: Server, certificate: str, key: str) -> dict[str, str]:
+    """Return the files of two services, each with a volume."""
     web = {
         "image": "flotilla/busybox:1",
         "command": ["sh", "-ec", SERVE],
         "secrets": ["word"],
         "stop_signal": "SIGKILL",
     }
-    backup = {"target": f"{url(lab)}/shop", "password": "first-word"}
     listen = [{"host": SITE, "target": 80, "tls": {"certificate": certificate, "key": key}}]
     file = {
-        "services": {name: {**web, "volumes": [f"{name}:/data"]} for name in ("web", "notes", "cache")},
-        "volumes": {"web": {}, "notes": {}, "cache": {}},
+        "services": {name: {**web, "volumes": [f"{name}:/data"]} for name in ("web", "notes")},
+        "volumes": {"web": {}, "notes": {}},
         "secrets": {"word": {"file": "word"}},
-        "x-flotilla": {"web": {"backup": backup, "listen": listen}, "notes": {"backup": {**backup, "restore": True}}},
+        "x-flotilla": {"backup": server.settings, "web": {"listen": listen}},
     }
     return {"compose.yaml": json.dumps(file), "word": "a secret\n"}
 
@@ -50,15 +51,15 @@ def test_one_playbook_brings_all_back_on_new_machines(tmp_path: Path) -> None:
     subject = ("-subj", f"/CN={SITE}", "-addext", f"subjectAltName=DNS:{SITE}")
     files = ("-keyout", str(tmp_path / "site.key"), "-out", str(tmp_path / "site.crt"))
     subprocess.run(["openssl", "req", "-x509", "-nodes", *subject, *files], capture_output=True, check=True)
-    with cluster_with_server(tmp_path) as lab:
+    with restore(tmp_path) as lab, serve_backups(lab, tmp_path / "repositories") as server:
         project = Project(lab, tmp_path / "shop")
-        project.write(shop(lab, (tmp_path / "site.crt").read_text(), (tmp_path / "site.key").read_text()))
+        project.write(describe(server, (tmp_path / "site.crt").read_text(), (tmp_path / "site.key").read_text()))
         project.up()
         (before,) = page(lab, tmp_path)
         notes = project.flotilla("exec", "-T", "notes", "cat", "/data/started")
         assert before.startswith("a secret\n1")
-        for name in ("web", "notes"):
-            lab.on(lab.active(f"shop-{name}@1.service")[0], f"systemctl restart shop-{name}-backup@1.service")
+        Shop(lab, tmp_path / "cache", "cache").deploy({"db": {**IDLE, "volumes": ["data:/data"]}})
+        project.flotilla("backup")
         lab.play("etcd_backup.yml", etcd_backup_fetch_to=str(tmp_path / "snapshots"))
         (snapshot,) = (
             one for one in (tmp_path / "snapshots").rglob("*") if one.is_file() and one.stat().st_size > 9999
@@ -74,8 +75,7 @@ def test_one_playbook_brings_all_back_on_new_machines(tmp_path: Path) -> None:
             lab.play("disaster_recovery.yml", fails=True, pki_directory=empty, **given)
         )
         said = words(lab.play("disaster_recovery.yml", fails=True, **given))
-        assert "no service that uses shop_cache has backups" in said
-        assert "cannot move" not in said, "notes restores itself"
+        assert "cache has neither backups nor a standby copy" in said
         addresses = lab.on_all("ip -4 -oneline address show dev flotilla-mesh").values()
         assert [len(one.splitlines()) for one in addresses] == [1, 1, 1], addresses
 
@@ -84,9 +84,9 @@ def test_one_playbook_brings_all_back_on_new_machines(tmp_path: Path) -> None:
             return True
 
         wait("the site", 120, serves_the_same_page, pause=1)
-        assert not lab.active("shop-cache@1.service")
+        assert not lab.active("cache-db@1.service")
 
-        lab.on(lab.hosts[0], "flotilla volume rm --yes shop_cache")
+        lab.on(lab.hosts[0], "flotilla volume rm --yes cache_data")
         lab.play("disaster_recovery.yml", **given, more=["--start-at-task=List the units"])
         assert project.flotilla("exec", "-T", "notes", "cat", "/data/started") == notes
         assert "up to date" in project.up()

@@ -91,7 +91,7 @@ def test_a_move_takes_snapshots_and_leaves_a_standby_behind(shop: Shop, second: 
 def test_a_copy_follows_before_move_even_if_that_fails(shop: Shop, second: str) -> None:
     write(shop, "{standby: 1h, before_move: sync}")
     shop.ok("up", "--monitor=0")
-    shop.cluster.failures[command := ("a", "before-move", False)] = "sh: not found"
+    shop.cluster.failures[command := ("a", "run-command", False)] = "sh: not found"
     shop.ok("volume", "move", "shop_data")
     later = shop.cluster.tasks[shop.cluster.tasks.index(command) :]
     assert [is_last for _machine, action, is_last in later if action == "send-snapshot"][-2:] == [False, True]

@@ -9,6 +9,8 @@ from __future__ import annotations
 import contextlib
 import itertools
 import json
+import re
+import shlex
 import socket
 import threading
 import time
@@ -19,7 +21,7 @@ from typing import Any
 import pytest
 
 from support import peers
-from support.lab import Lab
+from support.lab import Lab, changes
 from support.project_folder import Project
 from support.restored import restore, set_up_with_podman_on_the_third
 from support.shared import shared
@@ -53,9 +55,44 @@ class Shop(Project):
         self.write({"compose.yaml": json.dumps({"services": services, "volumes": {"data": {}, "more": {}}})})
         return self.up("--monitor=0", *words, fails=fails)
 
-    def volumes(self) -> dict[str, dict[str, Any]]:
+    def describe(self, services: dict[str, Any], **ours: Any) -> None:
+        """Write a compose file with the volumes data and more, and these keys of x-flotilla."""
+        self.write(
+            {
+                "compose.yaml": json.dumps(
+                    {"services": services, "volumes": {"data": {}, "more": {}}, "x-flotilla": ours}
+                )
+            }
+        )
+
+    def rows(self) -> list[dict[str, Any]]:
+        """Return all rows of ``volume ls``."""
         listed = self.flotilla("volume", "ls", "--format=json")
-        return {one["name"]: one for one in json.loads(listed[listed.index("[") :])}  # ssh may name a dead host
+        return json.loads(listed[re.search(r"(?m)^\[", listed).start() :])  # ssh may name a dead host
+
+    def volumes(self) -> dict[str, dict[str, Any]]:
+        """Return by name those that have a record."""
+        return {one["name"]: one for one in self.rows() if one["kind"] == "volume"}
+
+    def list_aside(self, volume: str = "shop_data") -> list[str]:
+        """Return the names of what was set aside of a volume, the oldest first."""
+        return sorted(name for name in self.volumes() if name.startswith(f"{volume}.aside-"))
+
+    def await_standby(self, seconds: float = 90) -> str:
+        """Return the host of the standby, once a failover to it would work."""
+        return wait("a standby", seconds, lambda: self.volumes()[f"{self.name}_data"]["standby"], pause=2)
+
+    def follow(self, message: str, verb: str, *more: str, fails: bool = False) -> str:
+        """Run the command with this verb that a message advises, with the folder ./saved where it says FOLDER."""
+        hints = re.findall(rf"'flotilla ((?:-p \S+ )?{verb}\b[^']*)'", message)
+        assert hints, message
+        return self.flotilla(*shlex.split(hints[0].replace("FOLDER", "./saved")), *more, fails=fails)
+
+    def count_changes(self, module: str, **options: Any) -> list[int]:
+        """Run a module in check mode, and then twice; return how many tasks have changed something each time."""
+        play = {"hosts": next(filter(self.lab.is_on, self.lab.hosts)), "gather_facts": False}
+        self.write({"play.yml": json.dumps([{**play, "tasks": [{f"flotilla.cluster.{module}": options}]}])})
+        return [changes(self.lab.play(self.folder / "play.yml", more=more)) for more in (["--check"], [], [])]
 
     def host(self, volume: str = "shop_data") -> str:
         return str(self.volumes()[volume]["machine"])
@@ -71,12 +108,20 @@ class Shop(Project):
 def shop(lab: Lab, tmp_path: Path) -> Iterator[Shop]:
     yield (made := Shop(lab, tmp_path))
     lab.revive()
-    print(*lab.on_all("journalctl --unit=fleet --grep='move|standby|volume' --lines=15 || :").values())
+    print(
+        *lab.on_all(
+            "journalctl --unit=fleet --grep='move|standby|volume|backup|restore|schedule|Error' --lines=25 || :"
+        ).values()
+    )
     lab.fleetctl(f"undrain --no-block {' '.join(lab.hosts)}")
-    made.flotilla("down")
+    for one in json.loads(lab.on(lab.hosts[0], "flotilla ls --format=json")):
+        lab.on(lab.hosts[0], f"flotilla -p {one['name']} down --yes")
     lab.on_all("docker ps --all --quiet | xargs -r docker rm --force")
-    for one in json.loads(lab.on(lab.hosts[0], "flotilla volume ls --format=json")):
-        made.flotilla("volume", "rm", "--yes", one["name"], f"--machine={one['machine']}")
+    # a standby copy goes with its volume, and the removal of one volume may bring an earlier copy of it to light
+    while rows := json.loads(lab.on(lab.hosts[0], "flotilla volume ls --format=json")):
+        first = min(rows, key=lambda one: one["kind"] == "standby")
+        names = [one["name"] for one in rows if (one["machine"], one["kind"]) == (first["machine"], first["kind"])]
+        made.flotilla("volume", "rm", "--yes", f"--machine={first['machine']}", *names)
     lab.on_all("rm -rf /srv/shop /opt/shop /var/tmp/filler; docker volume ls --quiet | xargs -r docker volume rm")
 
 

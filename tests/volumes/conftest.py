@@ -4,4 +4,5 @@
 
 """The fixtures of the tests of volumes."""
 
+from support.backup_server import server  # noqa: F401
 from support.shop_with_data import lab, shop  # noqa: F401

@@ -43,7 +43,7 @@ def await_copy(shop: Shop) -> str:
     """Return the standby's host once it has all that was written until now."""
     now = time.strftime("%Y-%m-%dT%H:%M:%S+00:00", time.gmtime(time.time() + 1))
     wait("a newer standby copy", 90, lambda: shop.volumes()["shop_data"]["last_standby_copy"] >= now, pause=2)
-    return str(shop.volumes()["shop_data"]["standby"])
+    return shop.await_standby()
 
 
 def rows(lab: Lab) -> list[str]:
@@ -86,7 +86,7 @@ def test_an_application_survives_its_machines(shop: Shop, lab: Lab) -> None:
         assert shop.in_volume(standby, DESCRIBED) == before
         lab.revive()
         assert "with its standby copy of" in shop.flotilla("volume", "ls")
-        wait("the old data", 120, lambda: sum(".aside-" in name for name in shop.volumes()) == 2, pause=2)
+        wait("the old data", 120, lambda: sum(".aside-" in name for name in shop.volumes()) == 3, pause=2)
         assert (lab.active("shop-db@1.service"), shop.sh("files", "cat /site/a/file")) == ([standby], "kept")
         aside = sorted(name for name in shop.volumes() if ".aside-" in name)
         assert shop.in_volume(dying, DESCRIBED, aside[0]) == before
@@ -101,7 +101,7 @@ def test_the_machine_that_a_volume_has_left_is_its_standby_at_once(shop: Shop, l
     lab.kill(shop.host())
     wait("the ledger on the standby", 90, lambda: "7" in rows(lab), pause=0.2)
     lab.revive()
-    wait("the old data", 120, lambda: sum(".aside-" in name for name in shop.volumes()) == 2, pause=2)
+    wait("the old data", 120, lambda: sum(".aside-" in name for name in shop.volumes()) == 3, pause=2)
     assert shop.host() == first
 
 
@@ -129,8 +129,7 @@ def test_a_reboot_switches_over_and_a_wiped_volume_does_not_replace_its_copy(sho
     shop.flotilla("stop")
     shop.in_volume(standby, 'rm -r "$(pwd -P)"')
     wait("the failure", 60, lambda: "its standby copy fails" in shop.flotilla("volume", "ls"), pause=2)
-    shop.flotilla("volume", "restore", "--standby", "--yes", "data")
-    shop.flotilla("start")
+    shop.follow(shop.follow(shop.flotilla("volume", "ls"), "restore", "--yes"), "start")
     assert (shop.host(), "7" in rows(lab)) == (first, True)
 
 

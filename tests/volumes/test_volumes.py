@@ -12,8 +12,8 @@ import threading
 from pathlib import Path
 from typing import Any
 
-import pytest
-from support.lab import Lab, changes
+from support.backup_server import Server
+from support.lab import Lab
 from support.shop_with_data import DESCRIBED, IDLE, LEDGER, ODD_FILES, Shop, gap, writing
 from support.wait import wait
 
@@ -146,20 +146,28 @@ def test_nothing_starts_without_its_data_until_a_person_says_so(shop: Shop, lab:
     wait("its marker", 60, lambda: shop.in_volume(first, "cat ../flotilla.json"))
     shop.flotilla("stop")
     lab.on(first, "docker rm shop-db-1; docker volume rm shop_data")
-    assert "has had data on this machine, and is gone" in shop.flotilla("start", fails=True)
+    said = shop.flotilla("start", fails=True)
+    assert "has had data on this machine, and is gone" in said
     assert "is gone" in lab.on(first, "fleetctl restart shop-db@1.service 2>&1 || :")
     assert not lab.on(first, "docker volume ls --quiet")
-    shop.flotilla("volume", "cp", "./saved", "shop_data:")
-    wait("the service", 60, lambda: lab.active("shop-db@1.service"))
+    shop.follow(shop.follow(said, "restore", fails=True), "volume cp", "--yes")
     assert shop.sh("db", "stat -c %u /d/file; cat /d/file").split() == ["70", "rows"]
-    assert "nothing is copied over them" in shop.flotilla("volume", "cp", "./saved", "shop_data:", fails=True)
+    shop.sh("db", "echo newer >/d/file")
+    assert "is set aside" in shop.flotilla("volume", "cp", "./saved", "shop_data:", fails=True), "it asks"
+    shop.flotilla("volume", "cp", "--yes", "./saved", "shop_data:")
+    assert (shop.sh("db", "cat /d/file"), shop.in_volume(first, "cat file", *shop.list_aside())) == ("rows", "newer\n")
 
     lab.kill(first)
     wait("the loss", 60, lambda: "sticks to machine" in shop.flotilla("ps"))
-    assert "is not present" in shop.deploy({"renamed": {**IDLE, "volumes": ["data:/d"]}}, fails=True)
-    shop.flotilla("volume", "rm", "--yes", "data")
+    said = shop.deploy({"renamed": {**IDLE, "volumes": ["data:/d"]}}, fails=True)
+    assert "is not present" in said
+    shop.follow(said, "volume rm", "--yes")
     wait("a new beginning", 60, lambda: lab.active("shop-db@1.service"))
     assert shop.host() != first
+    lab.revive()
+    assert [one["machine"] for one in shop.rows() if one["kind"] == "unmanaged"] == [first], "nothing is forgotten"
+    shop.flotilla("restore", "--yes", "--from=shop_data")
+    assert (shop.host(), shop.sh("db", "cat /d/file")) == (first, "rows")
 
 
 def test_a_volume_that_is_removed_after_a_crash_is_not_made_anew(shop: Shop, lab: Lab) -> None:
@@ -216,84 +224,41 @@ def test_a_takeover_that_fails_brings_the_containers_back(shop: Shop, lab: Lab) 
         lab.on(host, "docker rm --force shop-db-1")
 
 
-def test_modules_and_backups(shop: Shop, lab: Lab) -> None:
-    lab.on_all("mkdir -p /srv/shop")
-    backup = {"target": "/srv/shop/backups", "password": "word"}
-    file = {"services": {"db": {**IDLE, "volumes": ["data:/d"]}}, "volumes": {"data": {}}}
-    shop.write({"compose.yaml": json.dumps({**file, "x-flotilla": {"db": {"backup": backup}}})})
+def test_backups_go_on_after_a_move_by_the_module(shop: Shop, lab: Lab, server: Server) -> None:
+    shop.describe({"db": {**IDLE, "volumes": ["data:/d"]}}, backup=server.settings)
     shop.up()
-    first = shop.host()
-    target = lab.others(first)[0]
+    target = lab.others(shop.host())[0]
     shop.sh("db", "echo saved >/d/file")
-    lab.on(first, "systemctl restart shop-db-backup@1.service")
-    assert "changes since" in shop.flotilla("volume", "ls")
-    # as if all machines had that folder
-    lab.on(target, "base64 -d | tar -x -C /srv/shop", stdin=lab.on(first, "tar -c -C /srv/shop . | base64"))
-
+    shop.flotilla("backup")
+    assert shop.count_changes("volume", name="shop_data", machine=target) == [1, 1, 0]
     tasks = [
-        {"flotilla.cluster.volume": {"name": "shop_data", "machine": target}},
         {"flotilla.cluster.volume_info": {"application": "shop"}, "register": "shop"},
-        {"ansible.builtin.assert": {"that": [f"ansible_check_mode or shop.volumes[0].machine == '{target}'"]}},
+        {
+            "ansible.builtin.assert": {
+                "that": [f"shop.volumes[0].machine == '{target}'", "shop.volumes[0].last_backup != ''"]
+            }
+        },
     ]
     shop.write({"play.yml": json.dumps([{"hosts": lab.hosts[0], "gather_facts": False, "tasks": tasks}])})
-    assert (changes(lab.play(shop.folder / "play.yml", more=["--check"])), shop.host()) == (1, first)
-    assert [changes(lab.play(shop.folder / "play.yml")) for _run in range(2)] == [1, 0]
-    lab.on(target, "systemctl restart shop-db-backup@1.service")
-    assert "other data" not in lab.on(target, "fleetctl volumes list shop-db@1.service")
-
-    shop.sh("db", "echo spoilt >/d/file")
-    shop.flotilla("volume", "restore", "--yes", "data")
-    assert shop.sh("db", "cat /d/file") == "saved"
+    lab.play(shop.folder / "play.yml")
     shop.flotilla("stop")
     lab.on(target, "docker rm shop-db-1; docker volume rm shop_data")
-    shop.flotilla("start", fails=True)
-    shop.flotilla("volume", "restore", "--yes", "data")
+    said = shop.flotilla("start", fails=True)
+    assert "is gone" in shop.flotilla("backup", fails=True), "no empty backup becomes the newest"
+    shop.follow(said, "restore", "--yes")
     assert shop.sh("db", "cat /d/file") == "saved"
 
 
-@pytest.mark.parametrize("number", [0, 2], ids=["docker", "podman"])
-def test_volumes_with_a_driver_are_restored_also_after_a_wrong_guess(shop: Shop, lab: Lab, number: int) -> None:
-    lab.on_all("mkdir -p /srv/shop/bound")
-    bound = {"driver_opts": {"type": "none", "o": "bind", "device": "${FOLDER:-/srv/shop}/bound"}}
-    db = {**IDLE, "volumes": ["data:/a", "more:/b"]}
-    file = {"services": {"vault": db}, "volumes": {"data": {"driver": "local"}, "more": bound}}
-    # the cluster remembers each repository, and would miss the backups of an earlier test in it
-    backup = {"target": f"/srv/shop/backups-{number}", "password": "word", "keep": "1h"}
-    ours = {"backup": backup, "constraints": {"machine_id": lab.machine_id(lab.hosts[number])}}
-    shop.write({"compose.yaml": json.dumps({**file, "x-flotilla": {"vault": ours}})})
-    shop.up()
-    host, times = shop.host(), []
-    for row in ("good", "bad"):
-        shop.sh("vault", f"echo {row} | tee /a/file /b/file")
-        times.append(lab.on(host, "systemctl restart shop-vault-backup@1.service; date --iso-8601=ns").strip())
-    assert [bool(one["last_backup"]) for one in shop.volumes().values()] == [True, True]
-    for moment, row in zip(reversed(times), ("bad", "good"), strict=True):
-        shop.flotilla("volume", "restore", "--yes", "data", f"--time={moment}")
-        assert shop.sh("vault", "cat /a/file /b/file").split() == [row, row]
-    assert lab.on(host, "cat /srv/shop/bound/file") == "good\n"
-
-
-def test_the_module_fills_a_volume_and_restores_it_on_another_machine(shop: Shop, lab: Lab) -> None:
-    def changed(**options: str) -> list[int]:
-        tasks = [{"flotilla.cluster.volume": {"name": "shop_data", **options}}]
-        shop.write({"play.yml": json.dumps([{"hosts": lab.hosts[0], "gather_facts": False, "tasks": tasks}])})
-        return [changes(lab.play(shop.folder / "play.yml", more=more)) for more in (["--check"], [], [])]
-
+def test_modules_fill_a_volume_and_restore_it_on_another_machine(shop: Shop, lab: Lab, server: Server) -> None:
     lab.on(first := lab.hosts[1], "mkdir -p /opt/shop/old; echo brought >/opt/shop/old/file")
-    assert changed(machine=first, copy_of="/opt/shop/old") == [1, 1, 0]
-    lab.on_all("mkdir -p /srv/shop")
-    # the cluster remembers the other test's repository, and would miss its backups
-    backup = {"target": "/srv/shop/other", "password": "word"}
-    file = {"services": {"db": {**IDLE, "volumes": ["data:/d"]}}, "volumes": {"data": {}}}
-    shop.write({"compose.yaml": json.dumps({**file, "x-flotilla": {"db": {"backup": backup}}})})
+    assert shop.count_changes("volume", name="shop_data", machine=first, copy_of="/opt/shop/old") == [1, 1, 0]
+    shop.describe({"db": {**IDLE, "volumes": ["data:/d"]}}, backup=server.settings)
     shop.up()
     assert (shop.host(), shop.sh("db", "cat /d/file")) == (first, "brought")
-
-    lab.on(first, "systemctl restart shop-db-backup@1.service")
-    lab.on(lab.hosts[0], "base64 -d | tar -x -C /srv/shop", stdin=lab.on(first, "tar -c -C /srv/shop . | base64"))
+    shop.flotilla("backup")
     lab.kill(first)
     wait("the loss of the machine", 60, lambda: not shop.volumes()["shop_data"]["present"], pause=1)
-    assert changed(machine=lab.hosts[0], restore_from="backup") == [1, 1, 0]
+    assert shop.count_changes("restore", application="shop") == [1, 1, 0]
     assert shop.sh("db", "cat /d/file") == "brought"
     lab.revive()
-    wait("the old data", 120, lambda: any(".aside-" in name for name in shop.volumes()), pause=2)
+    wait("the old data", 120, shop.list_aside, pause=2)

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The calls that a machine answers, each with its arguments, result and time-out; and their form in JSON.
 
-To add one, write its class here and its function in ``node/machine_request.py``.
+To add one, write its class here or in :mod:`.data_calls`, and its function in ``node/machine_request.py``.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from types import MappingProxyType
 from typing import Any, get_args
 
-from . import codec
+from . import codec, data_calls
 from .machine_requests import (
     CHECK,
     COPY,
@@ -27,7 +27,6 @@ from .machine_requests import (
     RECEIVE_SNAPSHOT,
     SEND_SNAPSHOT,
     SLOW_SECONDS,
-    BackupCheck,
     Call,
     ForeignContainer,
     Image,
@@ -233,17 +232,6 @@ class CheckLego(Call[Mapping[str, str]]):
 
 
 @dataclass(frozen=True)
-class CheckBackups(Call[None]):
-    """Open the repositories of the machine's replicas, and with ``elsewhere`` those of all others too."""
-
-    name = "check-backups"
-    seconds = SLOW_SECONDS
-
-    backups: tuple[BackupCheck, ...]
-    elsewhere: bool = False
-
-
-@dataclass(frozen=True)
 class StopContainers(Call[None]):
     """Stop containers that no unit has made, and rename them, as a replica may need the name."""
 
@@ -276,7 +264,7 @@ class RemoveContainers(Call[None]):
 
 @dataclass(frozen=True)
 class RemoveVolume(Call[None]):
-    """Remove a volume with its data, if it is there. A folder stays."""
+    """Remove a volume with its data, if it is there. A folder stays, unless it was set aside."""
 
     name = "remove-volume"
     seconds = SLOW_SECONDS
@@ -307,7 +295,9 @@ class RunVolumeTasks(Call[tuple[VolumeReport, ...]]):
         return () if all(sends) else (ENGINE,)
 
 
-CALLS: Mapping[str, type[Call[Any]]] = {kind.name: kind for kind in Call.__subclasses__()}
+CALLS: Mapping[str, type[Call[Any]]] = {
+    kind.name: kind for kind in Call.__subclasses__() if kind.__module__ in (__name__, data_calls.__name__)
+}
 
 
 @dataclass(frozen=True)
@@ -351,7 +341,7 @@ def decode_results(report: MachineReport) -> MachineReport:
     """Return a report from JSON with each result in the type of its call. Raises ValueError."""
     results = {}
     for name in report.results.keys() & CALLS.keys():
-        (result_type,) = get_args(vars(CALLS[name])["__orig_bases__"][0])  # the R of Call[R]
+        (result_type,) = get_args(vars(CALLS[name])["__orig_bases__"][-1])  # the R of Call[R]
         try:
             results[name] = codec.decode(result_type, report.results[name])
         except ValueError as error:

@@ -13,9 +13,10 @@ import hashlib
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, ClassVar, Generic, TypeVar, cast
+from typing import Any, ClassVar, Generic, Optional, TypeVar, cast
 
 from .unit.faults import ENGINE
+from .volumes import StoredSnapshot, Volume
 
 R = TypeVar("R")
 R_co = TypeVar("R_co", covariant=True)
@@ -28,20 +29,6 @@ _SETTINGS = (
     *("Cmd", "Entrypoint", "Env", "ExposedPorts", "Healthcheck", "Labels"),
     *("StopSignal", "User", "Volumes", "WorkingDir"),
 )
-
-
-@dataclass(frozen=True)
-class BackupCheck:
-    """Backup settings to try before they are deployed.
-
-    :ivar file: the name of the cluster's file with the settings; passwords never travel in a request
-    :ivar anywhere: whether the replica may run on any machine, so that each must reach the target
-    """
-
-    unit: str
-    container: str
-    file: str
-    anywhere: bool = False
 
 
 @dataclass(frozen=True)
@@ -72,8 +59,7 @@ class ImageDelivery:
 
 
 INSPECT, MARK, CHECK, SERVE, RECEIVE = "inspect", "mark", "check", "serve", "receive"
-COPY, INSTALL, DISCARD, RESTORE = "copy", "install", "discard", "restore"
-EXPECT_RESTORE, KEEP_ASIDE, BEFORE_MOVE = "expect-restore", "keep-aside", "before-move"
+COPY, DISCARD, KEEP_ASIDE, RUN_COMMAND = "copy", "discard", "keep-aside", "run-command"
 #: These are about all volumes of the application that the task names.
 ENTER_POOL, SEND_SNAPSHOT, RECEIVE_SNAPSHOT = "enter-pool", "send-snapshot", "receive-snapshot"
 PROMOTE, DROP_SNAPSHOTS = "promote", "drop-snapshots"
@@ -92,9 +78,10 @@ class VolumeTask:
     :ivar final: whether this is the last copy of a move, made while nothing uses the volume
     :ivar size: bytes that it has on the other machine
     :ivar since: when, by that machine's clock, the first copy began, in seconds since the epoch
-    :ivar source: the volume or folder to copy on the machine itself; for a restore the time, in ISO 8601
+    :ivar source: the volume or folder to copy on the machine itself
     :ivar units: that use it
-    :ivar backups: what the other machine has noted of their backups, by unit
+    :ivar record: what the cluster knows of it, for its marker
+    :ivar content: what the cluster knows of the snapshot, which both machines keep beside it
     :ivar volumes: the application's, each with its generation; 0 for one that nothing has used yet
     :ivar snapshot: the name of the one to send, receive or promote
     :ivar keep: names of older snapshots that have to stay
@@ -115,7 +102,8 @@ class VolumeTask:
     since: int = 0
     source: str = ""
     units: tuple[str, ...] = ()
-    backups: Mapping[str, str] = field(default_factory=dict)
+    record: Optional[Volume] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
+    content: Optional[StoredSnapshot] = None  # noqa: UP045 (the same)
     volumes: Mapping[str, int] = field(default_factory=dict)
     snapshot: str = ""
     keep: tuple[str, ...] = ()
@@ -129,7 +117,6 @@ class VolumeReport:
     """The answer to a :class:`VolumeTask`, with the fields that the next task needs.
 
     :ivar writers: names of the running containers that have mounted it writable
-    :ivar text: for a restore, which backup was chosen
     """
 
     name: str
@@ -139,8 +126,6 @@ class VolumeReport:
     writers: tuple[str, ...] = ()
     port: int = 0
     since: int = 0
-    backups: Mapping[str, str] = field(default_factory=dict)
-    text: str = ""
 
 
 @dataclass(frozen=True)
@@ -240,6 +225,11 @@ class Call(Generic[R_co]):
     def blocking_faults(self) -> tuple[str, ...]:
         """The kinds of faults with which a machine refuses at once, as the call would hang or fail."""
         return (ENGINE,)
+
+    @property
+    def files(self) -> tuple[str, ...]:
+        """The names of the cluster's files that the machine decrypts for it: passwords never travel in a request."""
+        return ()
 
 
 @dataclass(frozen=True)

@@ -18,10 +18,12 @@ import hashlib
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import Optional
 
 from . import codec
 from .codec import SHARED
 from .network import NO_NETWORK, ApplicationNetwork
+from .protection import RestorePlan
 from .unit.claim import NO_CLAIMS, Claims
 from .unit.option import UnitOption
 from .unit.records import BUILT
@@ -128,6 +130,7 @@ class Release:
     :ivar network: its services' names and its routes
     :ivar undo_network: the same before it
     :ivar undoes_network: whether a rollback has to bring that back, even if ``undo`` has no unit
+    :ivar seed: for the first release of a clone, the volumes to fill before any unit starts
     """
 
     units: tuple[ReleaseUnit, ...] = ()
@@ -151,6 +154,7 @@ class Release:
     network: ApplicationNetwork = NO_NETWORK
     undo_network: ApplicationNetwork = NO_NETWORK
     undoes_network: bool = False
+    seed: RestorePlan = field(default=RestorePlan())
 
     @property
     def removed_units(self) -> set[str]:
@@ -232,12 +236,35 @@ class ReleaseStatus:
 
 
 @dataclass(frozen=True)
+class Clone:
+    """What makes an application a clone of the application ``source``: see ``docs/clones.md``.
+
+    :ivar seconds: after its last release at which it is removed; 0 for never
+    :ivar host: the host name at which it answers, or ""
+    :ivar allow: what it may use although others do
+    :ivar verification: the token of the operation that has made it, and with which it goes; "" if a person has
+    """
+
+    source: str
+    seconds: int = 0
+    host: str = ""
+    allow: tuple[str, ...] = ()
+    verification: str = ""
+
+
+@dataclass(frozen=True)
 class Application:
     """The history of an application, oldest release first. ``revision`` is that of its record in etcd, or 0."""
 
     name: str
     releases: tuple[ReleaseStatus, ...] = ()
     revision: int = 0
+    clone: Optional[Clone] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
+
+    @property
+    def expires(self) -> int:
+        """When it is removed as a clone, in seconds since the epoch; 0 for never."""
+        return self.latest.created + self.clone.seconds if self.latest and self.clone and self.clone.seconds else 0
 
     def release(self, number: int) -> ReleaseStatus | None:
         return next((release for release in self.releases if release.number == number), None)
@@ -347,6 +374,7 @@ class ClusterState:
     :ivar networks: the names and routes of all applications, by application
     :ivar volumes: the records of all applications
     :ivar hosts: the names of machines that are away, by id
+    :ivar etcd_members: how many there are; 0 until the leader has counted them
     """
 
     application: Application
@@ -358,6 +386,7 @@ class ClusterState:
     networks: Mapping[str, ApplicationNetwork] = field(default_factory=dict)
     volumes: tuple[Volume, ...] = ()
     hosts: Mapping[str, str] = field(default_factory=dict)
+    etcd_members: int = 0
 
     @property
     def own_network(self) -> ApplicationNetwork:
@@ -398,6 +427,8 @@ class ApplicationSummary:
     latest: ReleaseStatus
     up: int = 0
     units: int = 0
+    clone_of: str = ""
+    expires: int = 0
 
 
 @dataclass(frozen=True)

@@ -6,11 +6,10 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from .volumes import MovePlan, StandbyStatus, VolumeStatus
+from .volumes import BACKUP, RECORDED, STANDBY, MovePlan, StandbyStatus, VolumeStatus, advise_on_loss, format_iso_time
 
 
 class MoveFailedError(Exception):
@@ -28,8 +27,9 @@ def matching(statuses: Sequence[VolumeStatus], name: str, machine: str, applicat
 
 
 def choose(statuses: Sequence[VolumeStatus], name: str, machine: str, application: str = "") -> VolumeStatus:
-    """Return the only one of :func:`matching`. Raises LookupError, with a sentence."""
+    """Return the only one of :func:`matching`, or the only one with a record. Raises LookupError, with a sentence."""
     found = matching(statuses, name, machine, application)
+    found = [one for one in found if one.kind == RECORDED] or found
     if not found:
         raise LookupError(f"{machine or 'the cluster'} has no volume {name}: see 'flotilla volume ls'")
     if found[1:]:
@@ -37,29 +37,50 @@ def choose(statuses: Sequence[VolumeStatus], name: str, machine: str, applicatio
     return found[0]
 
 
-def _iso_time(seconds: float) -> str:
-    return time.strftime("%Y-%m-%dT%H:%M:%S+00:00", time.gmtime(seconds))
+def list_problems(status: VolumeStatus) -> list[str]:
+    """Return what is wrong with a volume or its copies, a sentence each."""
+    volume, standby = status.volume, status.standby or StandbyStatus()
+    texts = [
+        f"it is gone from its machine: {advise_on_loss(volume.name, volume.application)}" * volume.missing,
+        volume.error,
+        standby.error,
+        standby.warning,
+        "its standby copy is too old for a failover" * standby.late,
+        status.backup_error,
+        *(
+            f"the verification of its {kind} has failed: {one.error}"
+            for kind, one in status.verified.items()
+            if one.error
+        ),
+    ]
+    return list(filter(None, texts))
 
 
 def describe(status: VolumeStatus) -> dict[str, Any]:
     """Return a volume as programs get it; the module ``volume_info`` documents the keys."""
     volume, standby = status.volume, status.standby or StandbyStatus()
+    verified = {kind: one.time for kind, one in status.verified.items() if not one.error}
     return {
         "name": volume.name,
+        "kind": status.kind,
         "application": volume.application,
         "machine": status.host,
         "machine_id": volume.machine,
         "present": status.present,
+        "missing": volume.missing,
         "generation": volume.generation,
         "size": volume.size,
         "units": list(status.units),
-        "last_backup": status.backup,
+        "last_backup": format_iso_time(status.backup),
+        "backup_verified": format_iso_time(verified.get(BACKUP, 0)),
         "moving_to": volume.target,
-        "standby": standby.host,
-        "last_standby_copy": _iso_time(standby.time) if standby.host else "",
-        "error": volume.error or standby.error,
+        "standby": standby.host if standby.ready else "",
+        "last_standby_copy": format_iso_time(standby.time),
+        "standby_verified": format_iso_time(verified.get(STANDBY, 0)),
+        "error": "; ".join(list_problems(status)),
         "loss": volume.loss,
-        "kept_until": _iso_time(volume.kept_until) if volume.kept_until else "",
+        "kept_until": format_iso_time(volume.kept_until),
+        "copy_of": volume.copy_of,
     }
 
 
@@ -76,7 +97,7 @@ def follow(
     """
     first, has_stopped = plan.volumes[0], False
     while True:
-        statuses = {one.volume.key: one for one in read()}
+        statuses = {one.volume.key: one for one in read() if one.kind == RECORDED}
         status = statuses.get(first.key)
         if status is None and (plan.target, first.name) in statuses:
             return

@@ -22,7 +22,7 @@ from .unit.records import CANNOT
 VOLUME_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,254}|(/[^/\x00-\x1f]+)+")
 #: Bytes a second for the estimate of a move's pause: a slow disk, and a link of one gigabit.
 _SLOW_COPY = 50e6
-#: Where a move takes the data from if not from their machine.
+#: The two kinds of copies that protect data.
 STANDBY, BACKUP = "standby", "backup"
 #: The beginning of a token in ``Volume.leftovers`` for data that are kept, under their name and that token.
 ASIDE = "aside-"
@@ -36,6 +36,12 @@ MARKER = "flotilla.json"
 UNRECORDED = "/var/lib/flotilla/volumes/unrecorded"
 #: Seconds after which the leader tries a standby copy again.
 STANDBY_RETRY = 15.0
+#: What a row of ``volume ls`` is, unless it is STANDBY: data with a record, of a global service, or of nobody known.
+RECORDED, GLOBAL, UNMANAGED = "volume", "global", "unmanaged"
+#: In ``StoredSnapshot.ids``, for data that the volume of that name no longer continues.
+ORPHANED = "orphaned"
+#: ``StoredSnapshot.obstacle`` until the machine has answered the first check.
+UNCHECKED = "has not been checked yet"
 
 
 @dataclass(frozen=True)
@@ -53,11 +59,15 @@ class Volume:
     :ivar error: why its last move failed
     :ivar for_drain: whether a drain has begun that move; if it fails, the units run on and the drain fails
     :ivar leftovers: ids of the machines that may still have a copy from a move, each with that move's token
-    :ivar origin: STANDBY or BACKUP if that move does not copy it from its machine
-    :ivar until: for BACKUP, the time of the newest backup to take, in ISO 8601; "" for any
+    :ivar origin: STANDBY if that move is a failover, and does not copy it from its machine
     :ivar loss: what its last failover has lost, for a day
     :ivar loss_time: when that was, in seconds since the epoch
     :ivar kept_until: for the old copy that a move has left, when it is removed, in seconds since the epoch; else 0
+    :ivar id: stays the same through moves and restores, and differs from that of any other volume of this name
+    :ivar missing: whether its machine has reported that it lacks these data
+    :ivar copy_of: for data that were set aside, and for an old copy, the volume that they were
+    :ivar label: what such a copy shares with the others of the same moment, such as ``aside-TIME``
+    :ivar undone: the migrations that these data lack as they went back in time, each with its unit's revision then
     """
 
     name: str
@@ -73,15 +83,43 @@ class Volume:
     error: str = ""
     leftovers: Mapping[str, str] = field(default_factory=dict)
     origin: str = ""
-    until: str = ""
     loss: str = ""
     loss_time: int = 0
     for_drain: bool = False
     kept_until: int = 0
+    id: str = ""
+    missing: bool = False
+    copy_of: str = ""
+    label: str = ""
+    undone: Mapping[str, int] = field(default_factory=dict)
 
     @property
     def key(self) -> tuple[str, str]:
         return self.machine, self.name
+
+    @property
+    def identity(self) -> Volume:
+        """The part of the record that its machine keeps beside the data, and from which it can be made again."""
+        lasting = ("application", "generation", "previous", "kept_until", "id", "copy_of", "label")
+        return Volume(self.name, self.machine, used=True, **{name: getattr(self, name) for name in lasting})
+
+
+@dataclass(frozen=True)
+class Marker:
+    """What a machine has noted beside data.
+
+    :ivar generation: as in the cluster's record
+    :ivar token: of the move or copy that they are part of
+    :ivar complete: false until a copy that takes their place is on the disk, and in a folder that has moved away
+    :ivar mount_point: of the file system that a folder was on
+    :ivar record: its :attr:`Volume.identity`; None while the cluster has not confirmed that these data count
+    """
+
+    generation: int
+    token: str = ""
+    complete: bool = True
+    mount_point: str = ""
+    record: Optional[Volume] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
 
 
 @dataclass(frozen=True)
@@ -94,6 +132,11 @@ class StoredSnapshot:
     :ivar generations: of the volumes in it, by name
     :ivar late: whether they have been in use for much longer than their interval since, so that no failover is made
     :ivar error: on the volumes' machine, why the last copy has failed
+    :ivar ids: of the volumes in it, by name
+    :ivar release: the token of the release that was up when it was made; "" while one was being deployed
+    :ivar migrations: those that had run by then: the hash of each unit, by its name
+    :ivar obstacle: why the machine has said that it could not take a failover
+    :ivar warning: what else the last check has found, for a notice
     """
 
     application: str
@@ -104,14 +147,29 @@ class StoredSnapshot:
     generations: Mapping[str, int] = field(default_factory=dict)
     late: bool = False
     error: str = ""
+    ids: Mapping[str, str] = field(default_factory=dict)
+    release: str = ""
+    migrations: Mapping[str, str] = field(default_factory=dict)
+    obstacle: str = ""
+    warning: str = ""
 
     @property
     def key(self) -> tuple[str, str]:
         return self.machine, self.application
 
+    @property
+    def is_fit(self) -> bool:
+        """Whether it is young enough for a failover, and its machine has passed the last check."""
+        return not self.late and not self.obstacle
+
+    @property
+    def is_copy(self) -> bool:
+        """Whether it is a standby copy: it has arrived from another machine."""
+        return bool(self.name) and self.machine != self.source
+
     def is_of(self, group: Sequence[Volume]) -> bool:
         """Whether it was made of just these volumes, since they have come to their machine."""
-        return self.source == group[0].machine and self.generations == {one.name: one.generation for one in group}
+        return len(self.generations) == len(group) and not self.lacks(group)
 
     def without(self, name: str) -> StoredSnapshot:
         """Return the record once a volume has been removed."""
@@ -119,7 +177,21 @@ class StoredSnapshot:
 
     def lacks(self, group: Sequence[Volume]) -> list[Volume]:
         """Return those of these volumes that are not in it as they are now. Releases add and remove some."""
-        return [one for one in group if (self.source, self.generations.get(one.name)) != (one.machine, one.generation)]
+        return [
+            one
+            for one in group
+            if (self.source, self.generations.get(one.name)) != (one.machine, one.generation)
+            or self.ids.get(one.name, "") not in ("", one.id)
+        ]
+
+    def orphan(self, names: Iterable[str]) -> StoredSnapshot:
+        """Return the record once these volumes go on with other data, so that this may be the last copy of theirs."""
+        return replace(self, ids={**self.ids, **dict.fromkeys(names, ORPHANED)})
+
+    def list_orphans(self, volumes: Iterable[Volume]) -> list[str]:
+        """Return the names of the volumes in a standby copy that none of these records continues."""
+        ids = {"", *(one.id for one in volumes)}
+        return sorted(name for name in self.generations if self.is_copy and self.ids.get(name, "") not in ids)
 
     def can_replace(self, group: Sequence[Volume]) -> bool:
         """Whether it has all of these volumes that have had data."""
@@ -129,12 +201,40 @@ class StoredSnapshot:
 
 @dataclass(frozen=True)
 class StandbyStatus:
-    """The standby copy of a volume. ``host`` is "" and ``time`` 0 while there is none."""
+    """The standby copy of a volume. ``host`` is "" and ``time`` 0 while there is none.
+
+    :ivar error: why copies fail, or why that machine could not take a failover
+    :ivar warning: what is wrong with the cluster around it, such as too few members of etcd
+    :ivar ready: whether a failover would work now
+    :ivar settled: whether the copy was made after the last release, and its machine has passed a check
+    """
 
     host: str = ""
     time: float = 0.0
     late: bool = False
     error: str = ""
+    warning: str = ""
+    ready: bool = False
+    settled: bool = False
+
+
+@dataclass(frozen=True)
+class Verification:
+    """When a copy was last started as a clone, in seconds since the epoch, and why that failed.
+
+    :ivar place: the id of the standby machine, or the address of the repository
+    :ivar ids: of the volumes that were in the copy
+    """
+
+    time: float = 0.0
+    error: str = ""
+    place: str = ""
+    ids: tuple[str, ...] = ()
+
+
+def format_iso_time(seconds: float) -> str:
+    """Return a time since the epoch in ISO 8601, for programs; "" for 0."""
+    return time.strftime("%Y-%m-%dT%H:%M:%S+00:00", time.gmtime(seconds)) if seconds else ""
 
 
 def time_text(seconds: float) -> str:
@@ -144,56 +244,67 @@ def time_text(seconds: float) -> str:
 
 @dataclass(frozen=True)
 class VolumeStatus:
-    """A record with what the rest of the cluster says of it.
+    """Data on a machine, with what the rest of the cluster says of them.
 
     :ivar host: the name of its machine
     :ivar present: whether that machine is there
     :ivar units: that use it and are to run, or to stay loaded
-    :ivar writers: those of them that write to it, as far as they belong to an application
-    :ivar saved_by: the one whose backups have it, or ""
-    :ivar backup: when the newest of those was made, in ISO 8601; "" if there is none
-    :ivar standby: None if its application asks for none
-    :ivar may_be_left: whether its units go on without its machine by themselves, from a backup or with no data
+    :ivar backup: when its newest backup was made, in seconds since the epoch; 0 without one that could be restored
+        after the loss of its machine
+    :ivar standby: None if it has no standby copy, and its application asks for none
+    :ivar may_be_left: whether its units go on without its machine by themselves, with no data
+    :ivar kind: RECORDED, GLOBAL, UNMANAGED or STANDBY
+    :ivar backup_error: what is wrong with its backups
+    :ivar verified: by STANDBY and BACKUP
     """
 
     volume: Volume
     host: str = ""
     present: bool = True
     units: tuple[str, ...] = ()
-    writers: tuple[str, ...] = ()
-    saved_by: str = ""
-    backup: str = ""
+    backup: float = 0.0
     standby: Optional[StandbyStatus] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
     may_be_left: bool = False
+    kind: str = RECORDED
+    backup_error: str = ""
+    verified: Mapping[str, Verification] = field(default_factory=dict)
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether its machine is away, or lacks the data."""
+        return not self.present or self.volume.missing
 
     @property
     def at_risk(self) -> str:
         """What would be lost with its machine, in a few words."""
+        standby = self.standby or StandbyStatus()
         if self.volume.kept_until:
             return "nothing"
-        if self.standby and self.standby.host:
-            return f"changes since {time_text(self.standby.time)} (standby on {self.standby.host})"
-        return f"changes since {self.backup[:19].replace('T', ' ')} UTC" if self.backup else "everything"
+        if self.kind == STANDBY:
+            return "this copy"
+        if standby.ready:
+            return f"changes since {time_text(standby.time)} (standby on {standby.host})"
+        if standby.time > self.backup and not self.verified.get(STANDBY, Verification()).error:
+            return f"changes since {time_text(standby.time)} (copy on {standby.host}, no failover)"
+        return f"changes since {time_text(self.backup)} (backup)" if self.backup else "everything"
 
 
 @dataclass(frozen=True)
 class VolumeList:
+    """``failures`` has a sentence for each machine that was asked what it has, and did not say."""
+
     volumes: tuple[VolumeStatus, ...] = ()
+    failures: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
 class MoveRequest:
-    """Asks to move a volume, with all that have to stay beside it. ``target`` is a machine's id, or "" for any.
-
-    With ``origin`` and ``until``, as in :class:`Volume`, what their machine has is given up.
-    """
+    """Asks to move a volume, with all that have to stay beside it. ``target`` is a machine's id, or "" for any."""
 
     name: str
     machine: str
     target: str = ""
     dry_run: bool = False
-    origin: str = ""
-    until: str = ""
 
 
 @dataclass(frozen=True)
@@ -218,6 +329,19 @@ def old_copy_name(name: str, token: str) -> str:
     It does not begin with the volume's name, which podman would take for an abbreviation of it.
     """
     return f"{OLD}{token[:8]}.{name}"[:255]
+
+
+def format_aside_label(seconds: float) -> str:
+    """Return the label of data that are set aside at a time since the epoch. They are called ``VOLUME.LABEL``."""
+    return ASIDE + time.strftime("%Y%m%dT%H%M%S", time.gmtime(seconds))
+
+
+def advise_on_loss(name: str, application: str = "") -> str:
+    """Return what a user can do about a volume whose data are missing."""
+    return (
+        f"bring the data back with 'flotilla{f' -p {application}' * bool(application)} restore' or 'flotilla volume cp"
+        f" FOLDER {name}:', or begin without them: 'flotilla volume rm {name}'"
+    )
 
 
 def is_old_copy(name: str) -> bool:

@@ -97,7 +97,7 @@ def own_id(path: str = MACHINE_ID) -> str:
 
 
 def _has_data_left(units: t.Iterable[Unit], machine: Machine, move_volumes: bool) -> bool:
-    """Whether a drained machine has replicas whose final backup has failed, or volumes that have not moved."""
+    """Whether a drained machine has volumes that have not moved."""
     reasons = (KEPT, "sticks ") if move_volumes else (KEPT,)
     return any(unit.machine_id == machine.id and unit.reason.startswith(reasons) for unit in units)
 

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Reads, moves, copies, restores and removes volumes for the modules volume and volume_info."""
+"""Reads, moves, copies and removes volumes for the modules volume and volume_info."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from urllib.parse import urlencode
 
 from .._common import codec, volume_moves
 from .._common.machine_calls import RunVolumeTasks, decode_reports, encode_request
-from .._common.machine_requests import COPY, MachineRequest, VolumeTask
+from .._common.machine_requests import COPY, SLOW_SECONDS, MachineRequest, VolumeTask
 from .._common.unit.api import error_message
 from .._common.unit.events import Events
 from .._common.unit.progress import DONE, ENDED, Goal, Patience, progress
-from .._common.volumes import MovePlan, MoveRequest, Volume, VolumeList, VolumeStatus
+from .._common.volumes import RECORDED, MovePlan, MoveRequest, Volume, VolumeList, VolumeStatus
 from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
 from .client import FleetClient, fleet_client, with_names
@@ -53,11 +53,19 @@ def _statuses(client: FleetClient) -> t.Sequence[VolumeStatus]:
     return _decoded(VolumeList, _send(client, "GET", "/volumes")).volumes
 
 
-def read_volumes(params: Params) -> list[dict[str, t.Any]]:
-    """The result of volume_info."""
-    with closing(fleet_client(params, params["timeout"])) as client:
-        statuses = _statuses(client)
-    return [volume_moves.describe(one) for one in statuses if params["application"] in (None, one.volume.application)]
+def fetch(client: FleetClient, kind: type[T], method: str, path: str, record: object = None) -> T:
+    """Send a record, and return the answer as a dataclass of this kind. Raises ClusterError."""
+    return _decoded(kind, _send(client, method, path, record))
+
+
+def read_volumes(params: Params) -> dict[str, t.Any]:
+    """Return the result of volume_info."""
+    request = ("POST", "/inventory") if params["refresh"] else ("GET", "/volumes")
+    seconds = max(params["request_timeout"], SLOW_SECONDS * params["refresh"])
+    with closing(fleet_client({**params, "request_timeout": seconds}, params["timeout"])) as client:
+        listing = fetch(client, VolumeList, *request)
+    own = (one for one in listing.volumes if params["application"] in (None, one.volume.application))
+    return {"volumes": [*map(volume_moves.describe, own)], "failures": list(listing.failures)}
 
 
 def _chosen(statuses: t.Sequence[VolumeStatus], params: Params) -> VolumeStatus:
@@ -104,7 +112,7 @@ def _copy(params: Params, volume: Volume) -> None:
 
 
 def _have(client: FleetClient, params: Params, check_mode: bool) -> dict[str, t.Any]:
-    statuses, name = _statuses(client), params["name"]
+    statuses, name = [one for one in _statuses(client) if one.kind == RECORDED], params["name"]
     target = choose(client.machines(), params["machine"]) if params["machine"] else None
     if target and params["copy_of"] and not volume_moves.matching(statuses, name, ""):
         if not check_mode:
@@ -114,10 +122,9 @@ def _have(client: FleetClient, params: Params, check_mode: bool) -> dict[str, t.
     if arrived and not (params["source"] and volume_moves.matching(statuses, name, params["source"])):
         return _result(name, arrived[0].host, arrived[0].host)
     status = _chosen(statuses, params)
-    origin = "" if status.present else params["restore_from"] or ""
-    if not origin and (target is None or target.id == status.volume.machine):
+    if target is None or target.id == status.volume.machine:
         return _result(name, status.host, status.host)
-    request = MoveRequest(status.volume.name, status.volume.machine, target.id if target else "", check_mode, origin)
+    request = MoveRequest(status.volume.name, status.volume.machine, target.id, check_mode)
     plan = _decoded(MovePlan, _send(client, "POST", "/volume-moves", request))
     if not check_mode:
         end, events = time.monotonic() + params["timeout"], Events(client.events(), first_look=0)

@@ -27,6 +27,12 @@ service_state: present
 # The proxies in front of them, each a dictionary.
 service_proxies: []
 
+# Where and when all data of the application are backed up, a dictionary.
+service_backup: {}
+
+# How and when its standby copy and its backups are verified, a dictionary.
+service_verify: {}
+
 # Timeout per replica, in seconds. Restarts whenever another replica becomes ready.
 service_timeout: 300
 

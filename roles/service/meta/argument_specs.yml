@@ -31,6 +31,14 @@ argument_specs:
         type: list
         elements: dict
         default: []
+      service_backup:
+        description: Where and when all data of the application are backed up. It replaces C(x-flotilla.backup) of a compose file.
+        type: dict
+        default: {}
+      service_verify:
+        description: How and when its standby copy and its backups are verified. It replaces C(x-flotilla.verify) of a compose file.
+        type: dict
+        default: {}
       service_builds:
         description: Whether the images that these files describe with C(build) may be built.
         type: bool

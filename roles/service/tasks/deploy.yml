@@ -7,6 +7,8 @@
     compose_variables: "{{ service_compose_variables }}"
     services: "{{ service_list }}"
     proxies: "{{ service_proxies }}"
+    backup: "{{ service_backup }}"
+    verify: "{{ service_verify }}"
     state: "{{ service_state }}"
     pull: "{{ service_pull }}"
     timeout: "{{ service_timeout }}"

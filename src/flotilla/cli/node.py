@@ -55,13 +55,11 @@ VERBS = {
     "kept-images": Command("...node.machine_request:kept_images", "list the images that stored releases need"),
     "machine-request": Command("...node.machine_request:machine_request", "answer the request on standard input"),
     "run-once": Command("...node.supervisor:run_once", "run a one-off container in the foreground", "JSON"),
+    "unsaved-volumes": Command("...node.inventory:print_unsaved", "list the data that are in no backup"),
     "volume-archive": Command(
-        "...node.volume_tasks:volume_archive", "write or read a volume as a tar archive", "export|import NAME"
-    ),
-    "volumes": Command(
-        "...node.volumes:volumes",
-        "back up and restore the volumes of a replica",
-        "prepare|save|leave UNIT CONTAINER VOLUME... | find UNIT TIME | choose UNIT BACKUP | unsaved",
+        "...node.volume_tasks:volume_archive",
+        "write or read a volume as a tar archive",
+        "export|import NAME | export-standby NAME APPLICATION",
     ),
 }
 

@@ -254,11 +254,6 @@ class Client(FleetApi):
         """The volumes of a machine that have no backup, each with who uses it."""
         return list(self._of_machine(machine, "volumes", "tell which volumes machines have")["unsaved"])
 
-    def backup(self, name: str, **changes: str) -> Json:
-        """The fields of a replica's :class:`~..common.backups.BackupState` that are not empty, after these changes."""
-        path = f"/backups?{urlencode({'name': name})}"
-        return self._only_ours("PATCH" if changes else "GET", path, "remember backups", changes or None)
-
     def _of_machine(self, machine: str, what: str, ability: str) -> Json:
         connection, response = self.open("GET", f"{PREFIX}/machines/{path_part(machine)}/{what}", ASK_TIMEOUT)
         text = self._whole(connection, response, ASK_TIMEOUT)

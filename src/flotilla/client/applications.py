@@ -14,6 +14,7 @@ from urllib.parse import urlencode
 from ..common import codec, protocol
 from ..common.machine_calls import ReportNetwork, decode_reports, encode_request
 from ..common.machine_requests import SLOW_SECONDS, MachineReport, MachineRequest
+from ..common.protection import BackupList, Operation, OperationRequest, Protection
 from ..common.releases import (
     Application,
     ApplicationList,
@@ -22,7 +23,7 @@ from ..common.releases import (
     ReleaseStatus,
 )
 from ..common.unit.api import error_message
-from ..common.volumes import MovePlan, MoveRequest, Volume, VolumeList, VolumeStatus
+from ..common.volumes import MovePlan, MoveRequest, VolumeList, VolumeStatus
 from .errors import CtlError, RejectedError, UnreachableError, VersionError
 
 T = TypeVar("T")
@@ -192,9 +193,24 @@ class Cluster:
     def volume_statuses(self) -> Sequence[VolumeStatus]:
         return _decoded(VolumeList, self._send(Request("GET", "/volumes"))[0]).volumes
 
-    def record_volume(self, volume: Volume) -> None:
-        """Have the cluster know of data that were brought to a machine."""
-        self._send(Request("PUT", "/volumes", codec.encode(volume)))
+    def take_inventory(self, machine: str = "") -> VolumeList:
+        """Return all data, after all machines, or the one with this id, have said what they have and its size."""
+        path = f"/inventory?{urlencode({'machine': machine})}"
+        return _decoded(VolumeList, self._send(Request("POST", path, seconds=_PLAN_SECONDS))[0])
+
+    def list_backups(self, application: str, settings: str = "") -> BackupList:
+        """Return what an application's repository has. ``settings`` is as in an ``OperationRequest``."""
+        path = f"/backups?{urlencode({'application': application, 'settings': settings})}"
+        return _decoded(BackupList, self._send(Request("GET", path, seconds=SLOW_SECONDS))[0])
+
+    def read_protection(self, application: str, revision: int = 0) -> Protection:
+        """Return what is known of an application's copies, once its revision is not this one, or after 20 s."""
+        path = f"/operations?{urlencode({'application': application, 'revision': revision})}"
+        return _decoded(Protection, self._send(Request("GET", path, seconds=40))[0])
+
+    def begin_operation(self, request: OperationRequest) -> Operation:
+        """Have the leader begin an operation, and return it; or another one, whose end this has to wait for."""
+        return _decoded(Operation, self._send(Request("POST", "/operations", codec.encode(request), SLOW_SECONDS))[0])
 
     def remove_volume(self, machine: str, name: str) -> None:
         """Remove a volume and its record; of a folder, or on a machine that is away, the record alone."""

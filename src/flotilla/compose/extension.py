@@ -10,8 +10,11 @@ from __future__ import annotations
 
 import difflib
 import re
+from typing import Any
 
+from ..spec import keys
 from ..spec.keys import empty_errors, keys_of
+from ..spec.protection import SETTINGS
 from ..spec.proxy import Proxy
 from ..spec.service import Service
 from . import published
@@ -67,12 +70,36 @@ def _drop_foreign(name: str, more: Model, report: Report) -> Description:
     for key in (*map(str, more), *(f"constraints.{one}" for one in inner)):
         if key in IN_COMPOSE:
             report.refuse(f"{OURS}.{name}.{key}", f"compose says this itself: use {IN_COMPOSE[key]} in services.{name}")
+        elif key in SETTINGS:
+            report.refuse(f"{OURS}.{name}.{key}", f"this is for the whole application: write it as {OURS}.{key}")
         elif key in more and key not in KEYS:
             near = difflib.get_close_matches(key, KEYS, 1)
             hint = f"did you mean {near[0]}?" if near else f"there are {', '.join(KEYS)}"
             report.refuse(f"{OURS}.{name}.{key}", f"this key is not known: {hint}")
     allowed = {key: value for key, value in inner.items() if f"constraints.{key}" not in IN_COMPOSE}
     return {key: allowed if value is inner else value for key, value in more.items() if key in KEYS}
+
+
+def _split(name: str, given: Any, model: Model) -> tuple[Any, Any]:
+    """Return what an entry of the section says of the application, and of a service, which may be called backup."""
+    if name not in SETTINGS:
+        return {}, given
+    if name not in model["services"] or not isinstance(given, dict):
+        return given or None, {}
+    own = {key: value for key, value in given.items() if key in keys_of(SETTINGS[name])}
+    return own, {key: value for key, value in given.items() if key not in own}
+
+
+def read_settings(model: Model, report: Report) -> dict[str, Any]:
+    """Return ``backup`` and ``verify`` as far as the section has them: each as its dataclass, or None if invalid."""
+    ours, found = model[OURS] if isinstance(model.get(OURS), dict) else {}, dict[str, Any]()
+    for name in SETTINGS.keys() & ours.keys():
+        errors: list[str] = []
+        if (given := _split(name, ours[name], model)[0]) != {}:
+            found[name] = keys.read(SETTINGS[name], given, errors)
+        for error in errors:
+            report.refuse(f"{OURS}.{name}", error)
+    return found
 
 
 def read_section(model: Model, report: Report) -> Model:
@@ -86,10 +113,15 @@ def read_section(model: Model, report: Report) -> Model:
     if not isinstance(ours, dict):
         report.refuse(OURS, "must map service names to their keys, such as db: {standby: 1m}")
         return {}
+    _refuse_dropped(ours, report)
+    ours = {
+        name: rest
+        for name, more in ours.items()
+        if (rest := _split(name, more, model)[1]) != {} or name not in SETTINGS
+    }
     invalid = [name for name, more in ours.items() if name not in model["services"] or not isinstance(more, dict)]
     for name in invalid:
-        report.refuse(f"{OURS}.{name}", "must be the name of a service, with its keys under it")
-    _refuse_dropped(ours, report)
+        report.refuse(f"{OURS}.{name}", "must be backup, verify or the name of a service, with its keys under it")
     return {
         name: _without_empty(name, _drop_foreign(name, more, report), report)
         for name, more in ours.items()

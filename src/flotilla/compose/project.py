@@ -53,14 +53,15 @@ class ComposeProject:
         :param reports: what machines have said of their resources; None before they were asked
         :param other_proxies: of the same application, which may listen in place of its own
         """
-        listeners = ports.foreign_listeners(state, reports or ())
+        is_clone = state.application.clone is not None  # the cluster takes its ports away
+        listeners = {} if is_clone else ports.foreign_listeners(state, reports or ())
         is_complete = reports and not state.missing and not any(report.unreachable for report in reports)
         others = [service for network in state.other_networks.values() for service in network.services]
         known = services.Known(
             images=images,
             settled=settled_services(state),
             taken={port for proxy in other_proxies for _address, port in proxy_spec.ports(proxy)},
-            published=ports.published_by_others(state),
+            published={} if is_clone else ports.published_by_others(state),
             listening={port: ports.holder(found) for port, found in listeners.items()},
             served={entry.service for proxy in other_proxies for entry in proxy.listen},
             mounted={name for held in state.own_claims for name in (*held.volumes, *held.read_volumes)}

@@ -93,8 +93,8 @@ def hide(name: str, draft: Description, project: Project, source: Source) -> Non
 
 
 def warn_of_visible_variables(section: str, names: t.Iterable[str], report: Report) -> None:
-    """Warn of variables in the one command of the section x-flotilla that stands in releases as it is."""
-    for name in names:
-        if _has_variable(report.source, section, name, "before_move"):
+    """Warn of variables in the commands of the section x-flotilla, which stand in releases as they are."""
+    for name, key in (*((name, key) for name in names for key in ("before_move", "dump")), ("verify", "check")):
+        if _has_variable(report.source, section, name, key):
             hint = "if one is a password, put it into the service's environment, and write $$NAME here"
-            report.warn(f"{section}.{name}.before_move", f"its variables are visible to all operators: {hint}")
+            report.warn(f"{section}.{name}.{key}", f"its variables are visible to all operators: {hint}")

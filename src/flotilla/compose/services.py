@@ -62,6 +62,7 @@ class Imported:
     :ivar external: names of the volumes that somebody else has made
     :ivar uncopied: for each volume whose folder has files that cannot be brought to it, the error that says so
     :ivar project_files: by the names of services; ``trees`` has their contents
+    :ivar settings: ``backup`` and ``verify``, as far as the files have them
     """
 
     services: list[Description]
@@ -74,6 +75,7 @@ class Imported:
     warnings: list[str]
     project_files: dict[str, list[ProjectFiles]]
     trees: dict[str, t.Sequence[Entry]]
+    settings: dict[str, t.Any]
 
 
 def read(project: Project, source: Source, known: Known) -> Imported:
@@ -98,7 +100,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     built = builds.read_all(project, report)
     for name, build in built.items():
         drafts[name]["image"] = build.image
-    ours = extension.read_section(project.model, report)
+    ours, settings = extension.read_section(project.model, report), _read_settings(project, report)
     sites = {name: published.take_sites(more) for name, more in ours.items()}
     for name, draft in drafts.items():
         _connect(name, project, draft, known, ours.get(name, {}), sites.get(name), report)
@@ -139,7 +141,17 @@ def read(project: Project, source: Source, known: Known) -> Imported:
         report.warnings,
         project_files={project.named(name): one.brought.files for name, one in mounted.items()},
         trees={name: entries for one in mounted.values() for name, entries in one.brought.trees.items()},
+        settings=settings,
     )
+
+
+def _read_settings(project: Project, report: Report) -> dict[str, t.Any]:
+    """Return ``backup`` and ``verify``, with the cluster's names of services."""
+    settings = extension.read_settings(project.model, report)
+    if verify := settings.get("verify"):
+        check = {project.named(name): command for name, command in verify.check.items()}
+        settings["verify"] = dataclasses.replace(verify, check=check)
+    return settings
 
 
 def _is_ignored(place: keys.Place, source: Source) -> bool:

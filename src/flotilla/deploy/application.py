@@ -9,6 +9,7 @@ import os
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import Any
 
 from ..common.machine_requests import Image, MachineReport
 from ..common.releases import ClusterState
@@ -17,7 +18,9 @@ from ..compose.project import ComposeProject
 from ..plan.data import with_image_volumes
 from ..plan.errors import Conflict
 from ..plan.validation import name_errors, validate
+from ..spec import keys
 from ..spec.deployment import Deployment, read_descriptions
+from ..spec.protection import SETTINGS
 from ..spec.proxy import Proxy
 from ..spec.service import Service
 from .checkout import commit_of
@@ -55,6 +58,9 @@ class Application:
         deployment, warnings = Deployment(self.name, services, proxies), list[str]()
         if self._project and not errors:
             deployment, warnings = self._with_compose(self._project, deployment, state, images)
+        given = self._sources.settings.items()
+        settings: dict[str, Any] = {name: keys.read(SETTINGS[name], one, errors, f"{name}.") for name, one in given}
+        deployment = replace(deployment, **settings)
         if errors := errors or validate(deployment, time.time()):
             raise RefusedError(errors)
         deployment, of_images = with_image_volumes(deployment, images)
@@ -105,5 +111,6 @@ class Application:
             imported.external,
             imported.uncopied,
             imported.trees,
+            **imported.settings,
         )
         return deployment, [*imported.warnings, *project.config.warnings]

@@ -17,13 +17,16 @@ from dataclasses import dataclass, field, replace
 from ..client.applications import Cluster
 from ..client.errors import CtlError
 from ..common import releases
-from ..common.machine_calls import CheckBackups, ListOutdatedUnits
+from ..common.data_calls import ListBackups
+from ..common.machine_calls import ListOutdatedUnits
 from ..common.machine_requests import Image, MachineReport, MachineRequest
-from ..common.releases import DEPLOYING, ClusterState, ImagePin, ReleaseStatus
+from ..common.network import has_metadata
+from ..common.releases import DEPLOYING, Clone, ClusterState, ImagePin, ReleaseStatus
+from ..common.volumes import time_text
 from ..plan import network
-from ..plan.data import share_metadata
+from ..plan.data import own_data, share_metadata
 from ..plan.release import ReleasePlan, list_served_certificates
-from ..plan.render import backup, files
+from ..plan.render import files
 from ..spec.deployment import Deployment
 from ..spec.request import Deploy, Policy, ReleaseRequest
 from .application import Application
@@ -45,6 +48,7 @@ class Options:
     :ivar probe_image: an image with ``nc`` that machines have
     :ivar builder: None if builds are switched off
     :ivar rebuild: whether to build images even if they are published, or their sources are unchanged
+    :ivar clone: what the application is to be a clone of
     :ivar check: returns more errors of a plan
     """
 
@@ -58,6 +62,7 @@ class Options:
     commit: str = ""
     builder: Builder | None = None
     rebuild: bool = False
+    clone: Clone | None = None
     check: Callable[[ReleasePlan], Iterable[str]] = lambda _plan: ()
 
     def make_request(self, state: ClusterState) -> ReleaseRequest:
@@ -84,6 +89,19 @@ class Outcome:
     def changed(self) -> bool:
         return bool(self.plan.changes or self.other_changes)
 
+    def describe_clone(self) -> str:
+        """Return what a user has to know of a clone; "" for any other application."""
+        if (clone := self.plan.clone) is None:
+            return ""
+        name, seed, status = self.before.application.name, self.plan.release.seed, self.status
+        text = f"{name} is a clone, and holds the data and passwords of {clone.source}"
+        if seed.volumes:
+            text += f", from {seed.title}."
+        else:
+            text += f". It keeps the data that it has; for fresh ones, first run 'flotilla -p {name} down'."
+        end = status.created + clone.seconds if status else self.before.application.expires
+        return f"{text} It is removed with its volumes at {time_text(end)}." if clone.seconds and end else text
+
 
 def apply(application: Application, cluster: Cluster, options: Options, observer: Observer) -> Outcome:
     """Make the cluster run an application, and return when it is up.
@@ -104,6 +122,8 @@ class _Run:
         inspect = make_inspection(self._draft)
         request = MachineRequest.of(inspect, *([ListOutdatedUnits()] if self._reads_environment else []))
         self._state, reports = cluster.read(self._name, request)
+        if options.clone:
+            self._state = replace(self._state, application=replace(self._state.application, clone=options.clone))
         self._reports: Sequence[MachineReport] = reports
         self._outdated = self._list_outdated(reports)
         image_options = ImageOptions(options.dry_run, options.pull, options.builder, options.rebuild)
@@ -137,7 +157,7 @@ class _Run:
         self._cluster.store_files(self._name, certificates)
         self._restart_outdated(plan, status is not None)
         self._require_machines(plan, status is not None)
-        if any(service.standby for service in deploy.deployment.services):
+        if not plan.clone and any(service.standby for service in deploy.deployment.services):
             await_standby(self._cluster, self._name, self._observer.note)
         return Outcome(self._state, plan, status, self._other_changes)
 
@@ -148,6 +168,7 @@ class _Run:
         deployment, warnings = self._application.deployment(self._state, described)
         # builds have paths and arguments that only this computer needs
         deploy = Deploy(replace(deployment, builds=()), tuple(pins.values()), self._options.probe_image)
+        deploy = replace(deploy, clone=self._options.clone)
         plan = fetch_plan(self._cluster, self._name, replace(self._request, deploy=deploy))
         if plan.reports:
             self._application.check_against(self._state, described, plan.reports)
@@ -203,31 +224,31 @@ class _Run:
             return follow(self._cluster, history, number, self._observer, self._options.wait or bool(takeover))
 
     def _check_backups(self, deployment: Deployment, plan: ReleasePlan) -> None:
-        """Have machines open the repositories with settings that are new. Raises RefusedError."""
-        settings = {
-            service.name: file for service in deployment.services if (file := files.backup_file(self._name, service))
-        }
-        versions = {name: plan.versions[file.name] for name, file in settings.items()}
-        new = [
-            one
-            for one in share_metadata(deployment.services)
-            if one.name in versions and versions[one.name] not in self._state.release.files
-        ]
-        checks = tuple(check for one in new for check in backup.checks(one, versions[one.name]))
-        machines = tuple(report.machine for report in self._reports if not report.unreachable)
-        if not checks or not machines:
+        """Have the machines of the data open a repository whose settings are new. Raises RefusedError."""
+        if plan.clone or not deployment.backup:
             return
-        self._observer.note("Checking the settings of backups")
-        self._cluster.store_files(self._name, [file for file in settings.values() if file.name in plan.new_files])
-        # each machine checks the replicas that it runs, and the first one all others too
-        requests = [MachineRequest.of(CheckBackups(checks, elsewhere=True), machines=machines[:1])]
-        requests += [MachineRequest.of(CheckBackups(checks), machines=machines[1:])] if machines[1:] else []
-        first, *others = self._cluster.ask(*requests)
-        silent = (
-            [f"{first.name} did not check the settings of backups: {first.unreachable}"] if first.unreachable else []
-        )
-        if errors := [*silent, *(error for report in (first, *others) for error in report.errors)]:
+        file = files.build_backup_file(self._name, deployment.backup)
+        if (settings := plan.versions[file.name]) in self._state.release.files:
+            return
+        self._observer.note("Checking the repository for backups")
+        self._cluster.store_files(self._name, [file])
+        call = ListBackups(settings, prepare=True)
+        # one after the other, as the first may create it
+        requests = (MachineRequest.of(call, machines=[one]) for one in self._find_machines_of_data(deployment, plan))
+        if errors := [f"{one.name}: {one.failure}" for one in self._cluster.ask(*requests) if one.failure]:
             raise RefusedError(errors)
+
+    def _find_machines_of_data(self, deployment: Deployment, plan: ReleasePlan) -> list[str]:
+        """Return the ids of the machines that have the application's volumes, or else of one that may get them."""
+        answering = {report.machine for report in self._reports if not report.unreachable}
+        having = {one.machine for one in (*self._state.volumes, *plan.volumes) if one.name in plan.release.volumes}
+        fitting = (
+            machine.id
+            for limits in (one.constraints for one in share_metadata(deployment.services) if own_data(one))
+            for machine in self._state.machines
+            if machine.id.startswith(limits.machine_id) and has_metadata(machine.metadata, limits.metadata)
+        )
+        return sorted(having & answering) or [one for one in fitting if one in answering][:1]
 
     def _list_outdated(self, reports: Sequence[MachineReport]) -> list[tuple[str, str]]:
         """Return unit and machine of the application's replicas that are older than an environment file of theirs."""

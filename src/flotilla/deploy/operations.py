@@ -102,27 +102,29 @@ def roll_back(
 
 
 def volumes_of(cluster: Cluster, state: ClusterState) -> dict[str, list[str]]:
-    """Map the id of each machine to the application's volumes on it, without those that other applications use.
+    """Map the id of each machine to the application's volumes and copies on it, but for those that others use.
 
     Raises RefusedError if a machine cannot tell: its data would stay, and come back with a later deployment.
     """
     shared = {name for unit in state.other_units for name in (*unit.claims.volumes, *unit.claims.read_volumes)}
-    shared |= described(state).external
-    reports = cluster.ask(MachineRequest.of(ListResources())) if state.release.volumes else []
+    # also those of earlier releases, and records whose volume is gone
+    own = [one.volume for one in cluster.volume_statuses() if one.volume.application == state.application.name]
+    keys = {one.key for one in own if "/" not in one.name}
+    if not state.application.clone:
+        shared |= described(state).external
+        keys |= _find_on_machines(cluster, state) if state.release.volumes else set()
+    found: dict[str, list[str]] = {}
+    for machine, name in sorted(key for key in keys if key[1] not in shared):
+        found.setdefault(machine, []).append(name)
+    return found
+
+
+def _find_on_machines(cluster: Cluster, state: ClusterState) -> set[tuple[str, str]]:
+    """Return machine and name of each volume of the current release, with or without a record."""
+    reports = cluster.ask(MachineRequest.of(ListResources()))
     if reports and (silent := [*state.missing, *(report.name for report in reports if report.unreachable)]):
         raise RefusedError(
             [f"{', '.join(silent)} did not answer, and may have volumes: try again then, or leave out -v"]
         )
-    # also those of earlier releases, and records whose volume is gone
-    recorded = [one for one in state.volumes if one.application == state.application.name and "/" not in one.name]
-    found = {
-        report.machine: sorted(
-            (
-                {*report.get(ListResources).volumes, *report.get(ListResources).copies} & {*state.release.volumes}
-                | {v.name for v in recorded if v.machine == report.machine}
-            )
-            - shared
-        )
-        for report in reports
-    }
-    return {machine: names for machine, names in found.items() if names}
+    having = {one.machine: {*one.get(ListResources).volumes, *one.get(ListResources).copies} for one in reports}
+    return {(machine, name) for machine, names in having.items() for name in names & {*state.release.volumes}}

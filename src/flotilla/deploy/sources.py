@@ -23,6 +23,7 @@ class Sources:
     :ivar services: dictionaries with the keys of :class:`~.spec.service.Service`
     :ivar proxies: dictionaries with the keys of :class:`~.spec.proxy.Proxy`
     :ivar variables_hint: where the user can set a variable that is missing; "" for the environment and ``.env``
+    :ivar settings: ``backup`` and ``verify``, each as a dictionary; they replace those of the compose files
     """
 
     name: str = ""
@@ -32,6 +33,7 @@ class Sources:
     services: Sequence[object] = ()
     proxies: Sequence[object] = ()
     variables_hint: str = ""
+    settings: Mapping[str, object] = field(default_factory=dict)
 
     def read_compose(self) -> Config:
         """Have docker compose read the compose files, of which there must be one. Raises RefusedError."""

@@ -51,6 +51,7 @@ from .maintenance.health import HealthCheck, watch_replicas
 from .maintenance.os_updates import OsUpdates
 from .maintenance.reboot import Members, Rebooter
 from .maintenance.upgrade_turn import NoTurnError, give_turn, prepare
+from .protection.operations import Operations
 from .releases.images import ImageCopies
 from .releases.rollout import Rollouts
 from .releases.store import ReleaseStore
@@ -248,6 +249,7 @@ class Daemon:
         self.engine.leader_jobs.append(Rollouts(self.engine, ReleaseStore(self.files)).run)
         self.engine.leader_jobs.append(ImageCopies(self.engine, self.registry.etcd, keys).run)
         self.engine.leader_jobs.append(VolumeUpkeep(self.engine, self.registry.etcd, self.registry.ask).run)
+        self.engine.leader_jobs.append(Operations(self.engine, ReleaseStore(self.files), self.registry.ask).run)
         self.executor = Executor(self.etcd, keys, self.machine.id, self.agent.local.services)
         self.executor.before_restart = self.agent.volumes.refusal
         self.executor.after_restart = self.agent.publish_now

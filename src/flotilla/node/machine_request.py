@@ -15,12 +15,14 @@ import socket
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from ..client.errors import CtlError
 from ..client.session import Session, out
 from ..common import codec
+from ..common import data_calls as data
 from ..common import machine_calls as calls
 from ..common.machine_requests import (
     Call,
@@ -38,6 +40,8 @@ from .storage import Storage
 
 #: The end of the name of a container whose application the cluster is taking over.
 REPLACED = ".replaced"
+
+_Functions = Mapping[type[Call[Any]], Callable[..., object]]
 
 
 @dataclass
@@ -122,25 +126,12 @@ def _check_lego(_context: Context, call: calls.CheckLego) -> dict[str, str]:
     return {name: why for name, why in reasons.items() if why}
 
 
-def _check_backups(context: Context, call: calls.CheckBackups) -> None:
-    from .volumes import check_settings
-
-    replicas = [
-        {
-            "unit": one.unit,
-            "container": one.container,
-            "settings": json.loads(context.files[one.file]),
-            "anywhere": one.anywhere,
-        }
-        for one in call.backups
-    ]
-    with context.collect_error():
-        check_settings(context.session, replicas, elsewhere=call.elsewhere)
-
-
 def _remove_volume(context: Context, call: calls.RemoveVolume) -> None:
     try:
-        if not is_folder(call.volume):
+        storage = Storage(call.volume)
+        if is_folder(call.volume) and not ((marker := storage.marker()) and marker.record and marker.record.copy_of):
+            storage.forget()  # the machine's owner may have further uses for it
+        else:
             if Path(UNRECORDED, call.volume).exists():
                 # the supervisor may be removing this copy too; any other error comes again below
                 with contextlib.suppress(CtlError, OSError):
@@ -191,7 +182,7 @@ def _remove_containers(context: Context, call: calls.RemoveContainers) -> None:
 def _run_volume_tasks(context: Context, call: calls.RunVolumeTasks) -> tuple[VolumeReport, ...]:
     from . import snapshot_tasks, volume_tasks
 
-    actions = {**volume_tasks.actions(context.session), **snapshot_tasks.ACTIONS}
+    actions = {**volume_tasks.ACTIONS, **snapshot_tasks.ACTIONS}
     reports: list[VolumeReport] = []
     try:
         for task in call.tasks:
@@ -201,6 +192,49 @@ def _run_volume_tasks(context: Context, call: calls.RunVolumeTasks) -> tuple[Vol
     except (CtlError, OSError, ValueError) as error:
         context.errors.append(str(error))
     return tuple(reports)
+
+
+def _attempt(context: Context, call: Call[Any], function: Callable[..., object], *first: object) -> object:
+    """Return what a function makes of a call; its empty result after an error, of its own or of an earlier call."""
+    try:
+        return call.empty if context.errors else function(*first, call)
+    except (CtlError, OSError, ValueError) as error:
+        context.errors.append(str(error))
+        return call.empty
+
+
+def _look_at_data(context: Context, call: Call[Any]) -> object:
+    from . import inventory
+
+    functions: _Functions = {
+        data.ListData: inventory.list_data,
+        data.CheckStandbys: inventory.check_standbys,
+        data.HashSnapshot: inventory.hash_snapshot,
+    }
+    return _attempt(context, call, functions[type(call)])
+
+
+def _use_repository(context: Context, call: Call[Any]) -> object:
+    from . import backups, restic
+
+    functions: _Functions = {
+        data.ListBackups: backups.list_backups,
+        data.SaveVolumes: backups.save_volumes,
+        data.CommitBackup: backups.commit_backup,
+        data.CheckRepository: backups.check_repository,
+    }
+    return _attempt(context, call, functions[type(call)], restic.Repository.from_settings(context.files[call.files[0]]))
+
+
+def _fill_volumes(context: Context, call: Call[Any]) -> object:
+    from . import staging
+
+    functions: _Functions = {
+        data.StageVolumes: partial(staging.stage_volumes, context.files),
+        data.InstallVolumes: staging.install_volumes,
+        data.DiscardStaged: staging.discard_staged,
+    }
+    return _attempt(context, call, functions[type(call)])
 
 
 def _inspect_images(_context: Context, call: calls.InspectImages) -> dict[str, Image]:
@@ -257,12 +291,14 @@ HANDLERS: Mapping[type[Call[Any]], Callable[[Context, Any], object]] = {
     calls.ProbeFirewall: _probe_firewall,
     calls.CheckFloatingAddresses: _check_floating_addresses,
     calls.CheckLego: _check_lego,
-    calls.CheckBackups: _check_backups,
     calls.StopContainers: _stop_containers,
     calls.RestoreContainers: _restore_containers,
     calls.RemoveContainers: _remove_containers,
     calls.RemoveVolume: _remove_volume,
     calls.RunVolumeTasks: _run_volume_tasks,
+    **dict.fromkeys((data.ListData, data.CheckStandbys, data.HashSnapshot), _look_at_data),
+    **dict.fromkeys((data.ListBackups, data.SaveVolumes, data.CommitBackup, data.CheckRepository), _use_repository),
+    **dict.fromkeys((data.StageVolumes, data.InstallVolumes, data.DiscardStaged), _fill_volumes),
 }
 
 

@@ -12,6 +12,7 @@ functions raise CtlError and OSError.
 
 from __future__ import annotations
 
+import contextlib
 import fcntl
 import itertools
 import json
@@ -19,21 +20,28 @@ import os
 import re
 import shutil
 import subprocess
-from collections.abc import Iterator
+import time
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import cache
 from operator import itemgetter
 from pathlib import Path
 
 from ..client.errors import CtlError
+from ..common import codec
 from ..common.atomic_file import write_atomic
+from ..common.layout import RUNTIME
 from ..common.releases import APPLICATION_NAME
-from ..common.volumes import POOL_FOLDER, POOL_UNIT
+from ..common.volumes import POOL_FOLDER, POOL_UNIT, StoredSnapshot, size_text
 from .programs import output, reason, run
 
 POOL, UNIT = Path(POOL_FOLDER), Path("/etc/systemd/system", POOL_UNIT)
-_SNAPSHOT = "snapshot-"
+_SNAPSHOT, _HELD = "snapshot-", "held-"
+#: Bytes of the pool's file without data from which it is trimmed, and the least seconds between two such times.
+WASTE, TRIM_SECONDS = 16 << 20, 120
 #: Bytes that are read ahead of a copy, in pieces that are not larger than the second.
 PREFETCH_MOST, _SMALL = 512 << 20, 128 << 10
-_EXTENT = re.compile(r"update_extent +([^\s\\]+) +offset=(\d+) len=(\d+)\n")
+_EXTENT = re.compile(r"update_extent +(.+?) +offset=(\d+) len=(\d+)\n")
 _IS_IN_USE = f'grep -qs "^[0-9]* [0-9]* [0-9:]* /[^ ].* - btrfs $(findmnt -n -o SOURCE {POOL}) " /proc/[0-9]*/mountinfo'
 # Without copy-on-write between snapshots, and without a second page cache, a database commits half again as fast.
 _UNIT_TEXT = """\
@@ -58,10 +66,33 @@ WantedBy=multi-user.target
 """
 
 
+@dataclass(frozen=True)
+class Snapshot:
+    """What the file beside a snapshot says: the cluster's record when it was made, and the folder of each volume."""
+
+    content: StoredSnapshot
+    folders: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def path(self) -> Path:
+        return snapshot_path(self.content.application, self.content.name)
+
+    def get_folder(self, volume: str) -> str:
+        """Return the name of a volume's folder in it. Raises CtlError."""
+        if volume not in self.folders:
+            raise CtlError(f"its standby copy of {self.content.application} does not have {volume}")
+        return self.folders[volume]
+
+    def write(self) -> None:
+        """Store it beside the snapshot."""
+        self.path.with_suffix(".json").write_text(json.dumps(codec.encode(self)))
+
+
 def _is_there() -> bool:
     return POOL.exists() and output("stat", "--file-system", "--format=%T", str(POOL)).strip() == "btrfs"
 
 
+@cache
 def _image() -> Path:
     known = json.loads(output("docker", "info", "--format={{json .}}"))
     return Path(known.get("DockerRootDir") or known["store"]["graphRoot"], "flotilla-pool.img")
@@ -102,6 +133,23 @@ def free_bytes() -> int:
     return min(shutil.disk_usage(one).free for one in (POOL, *([_image().parent] if UNIT.exists() else [])))
 
 
+def compute_reserve(folder: Path) -> int:
+    """Return the bytes that copies leave free at a folder, for the machine's own services."""
+    return max(256 << 20, min(shutil.disk_usage(folder).total // 10, 2 << 30))
+
+
+def measure_room(folder: Path) -> int:
+    """Return the bytes that a copy may take at a folder, in the pool or not; below 0 if the reserve is in use."""
+    return (free_bytes() if folder.is_relative_to(POOL) else shutil.disk_usage(folder).free) - compute_reserve(folder)
+
+
+def require_room(folder: Path, size: int = 0) -> None:
+    """Raise CtlError unless a copy of so many bytes fits at a folder."""
+    if (room := measure_room(folder)) < size:
+        reserve, place = compute_reserve(folder), f" in {POOL}" * folder.is_relative_to(POOL)
+        raise CtlError(f"has {size_text(room + reserve)} free{place}, and needs {size_text(size + reserve)}: make room")
+
+
 def folder_of(application: str) -> Path:
     """Return the folder with an application's subvolumes."""
     if not APPLICATION_NAME.fullmatch(application):
@@ -116,12 +164,65 @@ def snapshot_path(application: str, name: str) -> Path:
     return folder_of(application) / f"{_SNAPSHOT}{name}"
 
 
+def _is_whole(path: Path) -> bool:
+    """Whether a snapshot has arrived: btrfs receive makes it read-only as its last step."""
+    done = run("btrfs", "property", "get", "-ts", str(path), "ro")
+    if done.returncode and path.exists():
+        raise CtlError(reason(done))
+    return done.stdout.strip() == "ro=true"
+
+
+def read_snapshots(application: str = "*") -> list[Snapshot]:
+    """Return the whole snapshots of an application, or of all, the oldest first. It disturbs no copy."""
+    if UNIT.exists() and not _is_there() and _image().exists():
+        mount()
+    found = []
+    for file in sorted(POOL.glob(f"{application}/{_SNAPSHOT}*.json"), key=lambda one: one.name):
+        # it has been removed meanwhile, or is damaged and so of no use
+        with contextlib.suppress(FileNotFoundError, ValueError):
+            one = codec.decode(Snapshot, json.loads(file.read_bytes()))
+            if _is_whole(one.path) and all((one.path / folder).is_dir() for folder in one.folders.values()):
+                found.append(one)
+    return found
+
+
+def find_snapshot(application: str, name: str = "") -> Snapshot:
+    """Return an application's snapshot of this name, or for "" its newest. Raises CtlError."""
+    if found := [one for one in read_snapshots(application) if name in ("", one.content.name)]:
+        return found[-1]
+    raise CtlError(f"no longer has that standby copy of {application}: see 'flotilla volume ls'")
+
+
+@contextlib.contextmanager
+def hold(subvolume: Path) -> Iterator[Path]:
+    """Yield a read-only snapshot that lasts as long as the block. Nothing of it is in the page cache."""
+    held = subvolume.with_name(f"{_HELD}{os.getpid()}")
+    delete(held)
+    output("btrfs", "--quiet", "subvolume", "snapshot", "-r", str(subvolume), str(held))
+    try:
+        yield held
+    finally:
+        delete(held)
+
+
+def reclaim() -> None:
+    """Remove what ended processes have held, and give the disk what the pool's file has beyond its data."""
+    for held in POOL.glob(f"*/{_HELD}*"):
+        if not Path("/proc", held.name.removeprefix(_HELD)).exists():
+            run("btrfs", "--quiet", "subvolume", "delete", str(held))  # another request may be faster
+    stamp = Path(RUNTIME, "pool-trimmed")
+    if UNIT.exists() and (not stamp.exists() or abs(time.time() - stamp.stat().st_mtime) > TRIM_SECONDS):
+        stamp.touch()
+        used = shutil.disk_usage(POOL).used
+        if _image().exists() and 512 * _image().stat().st_blocks - used > max(WASTE, used // 4):
+            trim()
+
+
 def snapshots(application: str) -> list[str]:
     """Return the names of an application's snapshots, the oldest first. Those that have not arrived whole go."""
     found = []
-    for path in sorted(folder_of(application).glob(f"{_SNAPSHOT}*")):
-        # btrfs receive makes it read-only as its last step
-        if output("btrfs", "property", "get", "-ts", str(path), "ro").strip() == "ro=true":
+    for path in sorted(filter(Path.is_dir, folder_of(application).glob(f"{_SNAPSHOT}*"))):
+        if _is_whole(path):
             found.append(path.name.removeprefix(_SNAPSHOT))
         else:
             delete(path)
@@ -132,6 +233,7 @@ def delete(subvolume: Path) -> None:
     """Remove a subvolume, if it exists."""
     if subvolume.exists():
         output("btrfs", "--quiet", "subvolume", "delete", str(subvolume))
+    subvolume.with_suffix(".json").unlink(missing_ok=True)
 
 
 def remove_data(folder: Path) -> None:
@@ -159,8 +261,8 @@ def trim() -> None:
         run("systemd-run", "--quiet", "--collect", *unit, "sh", "-c", script)  # one may run now
 
 
-def _changed_pieces(parent: Path, snapshot: Path) -> Iterator[tuple[str, int, int]]:
-    """Yield path, offset and length of what differs between two snapshots. Paths that need escapes are left out."""
+def list_changes(parent: Path, snapshot: Path) -> Iterator[tuple[str, int, int]]:
+    """Yield path, offset and length of what differs between two snapshots. Paths are escaped as btrfs prints them."""
     script = 'btrfs --quiet send --no-data -p "$1" "$2" | btrfs receive --dump'
     words = ["sh", "-c", script, "sh", str(parent), str(snapshot)]
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, errors="replace") as listing:
@@ -169,10 +271,10 @@ def _changed_pieces(parent: Path, snapshot: Path) -> Iterator[tuple[str, int, in
                 yield os.path.normpath(snapshot.parent / match[1]), int(match[2]), int(match[3])
 
 
-def prefetch(parent: Path, snapshot: Path) -> None:
+def prefetch(changes: Iterable[tuple[str, int, int]]) -> None:
     """Have the kernel read all small changes at once. btrfs send waits for each, and a database has thousands."""
     left = PREFETCH_MOST
-    for path, pieces in itertools.groupby(_changed_pieces(parent, snapshot), key=itemgetter(0)):
+    for path, pieces in itertools.groupby(changes, key=itemgetter(0)):
         # a new file has another name there, and a link in its place may lead anywhere
         if os.path.realpath(path) != path or not os.path.isfile(path):
             continue

@@ -16,6 +16,7 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 
 from ..common.atomic_file import link_atomic
+from ..common.volumes import advise_on_loss
 
 FOLDER = "/run/fleet/volumes"
 
@@ -30,14 +31,6 @@ def require(unit: str, name: str, path: str) -> None:
         link_atomic(Path(f"{FOLDER}/{unit}/{name}"), path)
 
 
-def hint(name: str) -> str:
-    """Return what a user can do about a volume whose data are missing."""
-    return (
-        f"bring the data back ('flotilla volume restore {name}', or 'cp'), or begin without them:"
-        f" 'flotilla volume rm {name}'"
-    )
-
-
 def find_refusal(unit: str, volumes: Collection[str], locate: Callable[[str], Path]) -> str:
     """Return an error if one of these volumes that a unit requires is gone, else "".
 
@@ -45,7 +38,7 @@ def find_refusal(unit: str, volumes: Collection[str], locate: Callable[[str], Pa
     """
     for name in _names(folder := f"{FOLDER}/{unit}"):
         if name in volumes and not locate(f"{folder}/{name}").exists():
-            return f"{name} has had data on this machine, and is gone: {hint(name)}"
+            return f"{name} has had data on this machine, and is gone: {advise_on_loss(name)}"
     return ""
 
 

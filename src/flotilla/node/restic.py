@@ -1,54 +1,51 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Runs restic on the repository of one replica, for ``node volumes``. It works with restic 0.14 and later."""
+"""Runs restic on the repository of an application. It works with restic 0.14 and later."""
 
 from __future__ import annotations
 
+import base64
 import json
 import os
 import re
 import signal
-import socket
 import subprocess
+import tempfile
 import time
+import zlib
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
-from typing import Any
-from urllib.parse import quote, unquote
+from typing import NamedTuple
+from urllib.parse import quote
 
 from ..client.errors import CtlError
+from ..common import codec
 from ..common.layout import RUNTIME
-from ..common.sd_notify import notify
+from ..common.protection import Backup
+from ..common.unit.records import REMOTE_TYPES
 
 CACHE = "/var/cache/flotilla/restic"
-REPLACED = "replaced"
-"""Tag of a backup of what a restore has removed: it is there for people."""
-OLD = "old"
-"""Beside it: the data were old already, as the replica has been elsewhere since."""
-RESTORED = "restored"
-"""Tag of the first backup after a restore that a person has asked for."""
-MACHINE, LINEAGE = "machine:", "data:"
-"""Beginnings of the tags for :attr:`Backup.machine` and :attr:`Backup.lineage`."""
-FOLDER = "folder:"
-"""Beginning of the tag for each of :attr:`Backup.folders`, which is quoted, as restic splits tags at commas."""
-ALIVE = 2.0  # seconds between two signs for systemd that a program goes on, and two looks whether it may
-GOES_ON = "EXTEND_TIMEOUT_USEC=90000000"
+#: Beginnings of tags: of a snapshot with files, before the operation's token; of one with a backup's record, before
+#: that record. So one listing has all backups.
+PART, RECORD = "flotilla-part:", "flotilla-backup:"
+DUMP_FILE = "dump.tar"
+ALIVE = 0.5  # seconds between two looks whether a program may go on
 STALL = 120.0
 """Seconds after which a restic that neither transfers nor computes is stopped: it may wait for its server for ever."""
 _PROGRESS = 32 * 1024, 2 * os.sysconf("SC_CLK_TCK")  # bytes and clock ticks; an idle restic uses less in that time
 _INTERRUPT = 10.0  # seconds that restic gets to take its lock out of the repository
 _INCOMPLETE = 3  # exit status of "restic backup" that has made a snapshot without some files
 
-# restic keeps paths as it finds them. So it gets to see the volumes where the container has them, whatever engine and
-# disk they are on. Nobody else sees these mounts.
+# restic keeps paths as it finds them. So it gets to see the volumes by their names, whatever engine and disk they are
+# on. Nobody else sees these mounts.
 #
 # A container may replace any folder of its volumes with a symbolic link at any time. So each folder is entered first,
 # compared with the path that was meant, and mounted as the working directory; inside it, nosymfollow has the kernel
 # refuse to follow links.
-_AS_IN_CONTAINER = """
+_WITH_VOLUMES = """
 set -eu
 root=$1; shift
 mkdir -p "$root"
@@ -71,50 +68,38 @@ MOUNTS = f"{RUNTIME}/volumes"
 class ProgramError(CtlError):
     """A program has failed. The text is the end of ``stderr``, in one line and without credentials."""
 
-    def __init__(self, program: str, status: int, stderr: str) -> None:
+    def __init__(self, program: str, status: int, stderr: str, stdout: str = "") -> None:
         super().__init__(summary(stderr) or f"{program} ended with {status}")
-        self.status, self.stderr = status, stderr
+        self.status, self.stderr, self.stdout = status, stderr, stdout
 
 
-class IncompleteError(CtlError):
-    """restic has made a snapshot that lacks files which it could not read."""
-
-
-@dataclass(frozen=True)
-class Backup:
-    """One snapshot of restic. ``machine`` is the id of the one that made it.
-
-    ``lineage`` is the same in all backups of one set of data, on whichever machine it is restored. A replica that
-    starts empty begins another. It is "" in a snapshot without that tag.
-    """
+class Part(NamedTuple):
+    """A snapshot with files, the token of the operation that made it, and its time in seconds since the epoch."""
 
     id: str
-    time: datetime
-    machine: str = ""
-    replaced: bool = False
-    old: bool = False
-    lineage: str = ""
-    restored: bool = False
-    folders: tuple[str, ...] = ()
-    """Where the container had the volumes that are in it; empty for a snapshot that does not tell."""
+    token: str
+    time: float
 
 
-def read_backups(text: str) -> list[Backup]:
-    """What ``restic snapshots --json`` says, the oldest first."""
-    backups = []
+class Listing(NamedTuple):
+    """What a repository has of ours: its backups, the oldest first, and all snapshots with files."""
+
+    backups: list[Backup]
+    parts: list[Part]
+
+
+def read_listing(text: str) -> Listing:
+    """Return what ``restic snapshots --json`` says. Snapshots of others are left out. Raises ValueError."""
+    backups, parts = [], []
     for snapshot in json.loads(text) or []:
-        tags = snapshot.get("tags") or []
-        machine, lineage = (
-            next((tag.removeprefix(kind) for tag in tags if tag.startswith(kind)), "") for kind in (MACHINE, LINEAGE)
-        )
-        made = datetime.fromisoformat(snapshot["time"])
-        folders = tuple(unquote(tag.removeprefix(FOLDER)) for tag in tags if tag.startswith(FOLDER))
-        backups.append(
-            Backup(
-                snapshot["short_id"], made, machine, REPLACED in tags, OLD in tags, lineage, RESTORED in tags, folders
-            )
-        )
-    return sorted(backups, key=lambda backup: backup.time)
+        for tag in snapshot.get("tags") or []:
+            if tag.startswith(RECORD):
+                record = json.loads(zlib.decompress(base64.b64decode(tag.removeprefix(RECORD))))
+                backups.append(replace(codec.decode(Backup, record), id=snapshot["id"]))
+            elif tag.startswith(PART):
+                made = datetime.fromisoformat(snapshot["time"]).timestamp()
+                parts.append(Part(snapshot["short_id"], tag.removeprefix(PART), made))
+    return Listing(sorted(backups, key=lambda one: (one.number, one.time)), parts)
 
 
 def without_credentials(text: str) -> str:
@@ -165,18 +150,20 @@ def run(
     words: Sequence[str],
     environment: Mapping[str, str] | None = None,
     guard: Callable[[int], None] = lambda _pid: None,
+    stdin: int = subprocess.DEVNULL,
+    stdout: int = subprocess.PIPE,
 ) -> str:
-    """What a program prints; :class:`ProgramError` when it fails. systemd hears that it goes on.
+    """What a program prints; :class:`ProgramError` when it fails.
 
     :arg guard: is called with its process id while it runs, and interrupts it by raising :class:`CtlError`
     """
     said = problem = ""
     try:
         process = subprocess.Popen(
-            words, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, errors="replace"
+            words, env=environment, stdin=stdin, stdout=stdout, stderr=subprocess.PIPE, text=True, errors="replace"
         )
     except FileNotFoundError:
-        raise CtlError(f"{words[0]} is not installed on this machine: deploy the service again") from None
+        raise CtlError(f"{words[0]} is not installed on this machine: run site.yml") from None
     with process:
         try:
             while process.returncode is None:
@@ -184,7 +171,6 @@ def run(
                     said, problem = process.communicate(timeout=ALIVE)
                 except subprocess.TimeoutExpired:
                     guard(process.pid)
-                notify(GOES_ON)
         except CtlError as exc:
             process.send_signal(signal.SIGINT)
             try:
@@ -194,22 +180,33 @@ def run(
                 process.kill()
             raise CtlError(f"{exc} ({without_credentials(last)})" if last else str(exc)) from None
     if process.returncode:
-        raise ProgramError(words[0], process.returncode, problem)
-    return said
+        raise ProgramError(words[0], process.returncode, problem, said or "")
+    return said or ""
 
 
-def as_in_container(folders: Mapping[str, str], command: Sequence[str]) -> list[str]:
-    """A command line that runs ``command`` in a folder which has the volumes at their paths in the container.
+def format_path(volume: str) -> str:
+    """Return the path of a volume or folder in a snapshot. It has no character that restic takes for a pattern."""
+    return f"/{quote(volume, safe='')}"
 
-    :arg folders: by path in the container, the path on the machine, which must contain no symbolic link
+
+def wrap_with_volumes(folders: Mapping[str, Path], command: Sequence[str]) -> list[str]:
+    """Return a command line that runs ``command`` in a folder which has each volume at its :func:`format_path`.
+
+    :arg folders: by the names of volumes, the path on the machine, which must contain no symbolic link
     """
-    mounts = [word for folder in sorted(folders) for word in (folder, folders[folder])]
-    return ["unshare", "--mount", "sh", "-c", _AS_IN_CONTAINER, "sh", MOUNTS, *mounts, "--", *command]
+    mounts = [word for name in sorted(folders) for word in (format_path(name), str(folders[name]))]
+    return ["unshare", "--mount", "sh", "-c", _WITH_VOLUMES, "sh", MOUNTS, *mounts, "--", *command]
+
+
+def _find_snapshot_id(said: str) -> str:
+    if match := re.search(r"^snapshot ([0-9a-f]{8}) saved$", said, re.MULTILINE):
+        return match[1]
+    raise CtlError("restic has reported success, and named no snapshot: look at the repository with 'restic check'")
 
 
 @dataclass
 class Repository:
-    """Every method raises :class:`CtlError` with what restic has said. ``folders`` are as for ``as_in_container``."""
+    """Every method raises :class:`CtlError` with what restic has said. ``folders`` are by the names of volumes."""
 
     location: str = field(repr=False)
     environment: Mapping[str, str] = field(repr=False)
@@ -217,18 +214,27 @@ class Repository:
     """Raises :class:`CtlError` when restic must not go on."""
 
     @classmethod
-    def of(cls, settings: Mapping[str, Any], container: str) -> Repository:
-        """That of a replica, by the settings which role service has stored."""
-        own = f"{container}-{socket.gethostname()}" if settings["global"] else container
-        return cls(f"{settings['target'].rstrip('/')}/{own}", settings["environment"])
+    def from_settings(cls, text: str) -> Repository:
+        """Return the one that an application's file of settings describes."""
+        settings = json.loads(text)
+        return cls(settings["location"], settings["environment"])
 
     @property
     def address(self) -> str:
         """Where it is, without credentials."""
         return without_credentials(self.location)
 
-    def restic(self, *words: str, folders: Mapping[str, str] | None = None) -> str:
-        command = ["restic", *words] if folders is None else as_in_container(folders, ["restic", *words])
+    @property
+    def is_on_own_disk(self) -> bool:
+        """Whether it is in a folder that is lost with this machine, and that no other machine finds."""
+        if not (path := self.location.removeprefix("local:")).startswith("/"):
+            return False
+        kind = run(["findmnt", "--noheadings", "--output=FSTYPE", f"--target={path}"]).split()[-1]
+        return not kind.startswith((*REMOTE_TYPES, "fuse."))
+
+    def restic(self, *words: str, folders: Mapping[str, Path] | None = None, **streams: int) -> str:
+        """Run restic, and return what it prints. ``streams`` are ``stdin`` and ``stdout``, as descriptors."""
+        command = ["restic", *words] if folders is None else wrap_with_volumes(folders, ["restic", *words])
         environment = {"RESTIC_CACHE_DIR": CACHE, "RESTIC_REPOSITORY": self.location, **self.environment}
         check_stall = _stall_check(self.address)
 
@@ -237,7 +243,7 @@ class Repository:
             check_stall(pid)
 
         try:
-            return run(command, {**os.environ, **environment}, guard)
+            return run(command, {**os.environ, **environment}, guard, **streams)
         except ProgramError as exc:
             if "repository is already locked" not in exc.stderr:
                 raise
@@ -245,13 +251,13 @@ class Repository:
                 f"{exc}; wait for that program, or if it has ended: restic --repo {self.address} unlock --remove-all"
             ) from None
 
-    def backups(self, create: bool = False) -> list[Backup]:
-        """Its backups, the oldest first. One that does not answer is no empty one.
+    def read(self, create: bool = False) -> Listing:
+        """Return what it has. One that does not answer is no empty one.
 
         :arg create: whether to create the repository when there is none
         """
         try:
-            return read_backups(self.restic("snapshots", "--json", "--no-lock"))
+            return read_listing(self.restic("snapshots", "--json", "--no-lock"))
         except ProgramError as exc:
             if not create or is_wrong_password(exc):
                 raise
@@ -260,38 +266,63 @@ class Repository:
                 self.restic("init")
             except ProgramError as second:
                 raise exc if "already" in second.stderr else second from None
-            return []
+            return Listing([], [])
 
     def check_writable(self) -> None:
         """Write a lock and remove it, which fails where the repository is read-only, full or locked."""
-        self.restic("unlock")
-        self.restic("snapshots", "--json")
-
-    def save(
-        self, folders: Mapping[str, str], tags: Sequence[str], date: datetime | None, without: Sequence[str]
-    ) -> None:
-        """Make a snapshot, with this date in place of the time now. May raise :class:`IncompleteError`.
-
-        :arg without: paths in the container to leave out
-        """
         self.restic("unlock")  # removes locks of those that are dead, or have not renewed them for half an hour
-        options = [f"--tag={tag}" for tag in tags] + ([f"--time={date.astimezone():%Y-%m-%d %H:%M:%S}"] if date else [])
-        options += [f"--tag={FOLDER}{quote(folder)}" for folder in sorted(folders)]
-        options += ["--exclude=" + re.sub(r"[][*?\\]", r"\\\g<0>", f"{MOUNTS}{path}") for path in without]
+        self.restic("key", "list")
+
+    def save_files(self, folders: Mapping[str, Path], token: str, without: Sequence[str]) -> str:
+        """Make a snapshot of volumes, and return its id. Only files that are deleted meanwhile may be missing.
+
+        :arg without: paths in the snapshot, of folders that are saved empty
+        """
+        patterns = (re.sub(r"[][*?\\]", r"\\\g<0>", f"{MOUNTS}{path}") for path in without)
         try:
-            self.restic("backup", "--quiet", *options, ".", folders=folders)
+            options = (f"--tag={PART}{token}", *(f"--exclude={one}/*" for one in patterns))
+            return _find_snapshot_id(self.restic("backup", *options, ".", folders=folders))
         except ProgramError as exc:
-            if exc.status != _INCOMPLETE:
+            if exc.status != _INCOMPLETE or not only_vanished(exc.stderr):
                 raise
-            if not only_vanished(exc.stderr):
-                raise IncompleteError(str(exc)) from None
+            return _find_snapshot_id(exc.stdout)
 
-    def restore(self, backup: Backup, folders: Mapping[str, str]) -> None:
-        self.restic("restore", backup.id, "--no-lock", "--target=.", folders=folders)
+    def save_dump(self, descriptor: int, token: str) -> str:
+        """Make a snapshot with the one file that a descriptor gives, and return its id."""
+        options = ("--stdin", f"--stdin-filename={DUMP_FILE}", f"--tag={PART}{token}")
+        return _find_snapshot_id(self.restic("backup", *options, stdin=descriptor))
 
-    def remove(self, backups: Sequence[Backup]) -> None:
+    def save_record(self, backup: Backup) -> None:
+        """Store what makes a backup of its parts: in a tag, and for people as the file ``backup.json``."""
+        text = json.dumps(codec.encode(backup), indent=1).encode()
+        with tempfile.TemporaryFile(dir=RUNTIME) as file:
+            os.pwrite(file.fileno(), text, 0)
+            tag = f"--tag={RECORD}{base64.b64encode(zlib.compress(text)).decode()}"
+            self.restic("backup", "--stdin", "--stdin-filename=backup.json", tag, stdin=file.fileno())
+
+    def restore_files(self, snapshot: str, folders: Mapping[str, Path]) -> None:
+        """Restore volumes of a snapshot into empty folders. No cache hides what the repository has lost."""
+        only = (f"--include={format_path(name)}" for name in folders)
+        self.restic("restore", snapshot, "--no-lock", "--no-cache", "--target=.", *only, folders=folders)
+
+    def restore_dump(self, snapshot: str, folder: Path, path: str) -> None:
+        """Unpack the archive of a snapshot at a path below a folder."""
+        options = ("--numeric-owner", "--preserve-permissions", "--no-overwrite-dir", "--ignore-zeros")
+        tar = wrap_with_volumes({"volume": folder}, ["tar", "--extract", f"--directory=volume/{path}", *options])
+        with tempfile.TemporaryFile("w+", errors="replace") as problems:
+            with subprocess.Popen(tar, stdin=subprocess.PIPE, stdout=problems, stderr=problems) as process:
+                assert process.stdin is not None
+                self.restic("dump", "--no-lock", "--no-cache", snapshot, DUMP_FILE, stdout=process.stdin.fileno())
+            problems.seek(0)
+            if process.returncode:
+                raise ProgramError("tar", process.returncode, problems.read())
+
+    def remove(self, backups: Sequence[str], parts: Sequence[str]) -> None:
+        """Remove snapshots by their ids; records first, so that no backup is ever listed without its parts."""
         if backups:
-            self.restic("forget", "--quiet", "--prune", *(backup.id for backup in backups))
+            self.restic("forget", "--quiet", *backups)
+        if parts:
+            self.restic("forget", "--quiet", "--prune", *parts)
 
 
 def is_wrong_password(error: CtlError) -> bool:

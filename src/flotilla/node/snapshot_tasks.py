@@ -12,7 +12,6 @@ commands. Each action may be repeated, as by the next leader.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import hmac
 import json
 import os
@@ -23,46 +22,34 @@ import socket
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from ..client.errors import CtlError
 from ..common import machine_requests as requests
 from ..common.machine_requests import VolumeReport, VolumeTask
-from ..common.volumes import is_folder, size_text
+from ..common.volumes import Marker, StoredSnapshot, format_aside_label, is_folder, size_text
 from . import pool, volume_tasks
 from .programs import mesh_address, output, reason
-from .storage import Marker, Storage, StorageWithoutEngine
+from .storage import Storage, StorageWithoutEngine
 from .supervisor import has_engine_fault
-from .volume_tasks import RESERVE, VANISHED
+from .volume_tasks import VANISHED
 
 #: Seconds for which each end waits for the other.
 PATIENCE = 60
+#: Seconds between two looks at the free space while a snapshot arrives.
+ROOM_SECONDS = 0.2
 _INCOMING = "incoming"
 # The tunnel is the slowest part of a copy, and so of the pause of a move.
 _COMPRESSED = {"send": '"$@" | zstd --quiet --fast=1', "receive": 'zstd --quiet --decompress | "$@"'}
 
 
-@contextlib.contextmanager
-def _alone(application: str, create: bool = True) -> Iterator[int]:
-    """End an earlier request about the application, which the leader has given up. Gives the lock, for children."""
-    volume_tasks.STATE.mkdir(mode=0o700, parents=True, exist_ok=True)
+def _alone(application: str, create: bool = True) -> contextlib.AbstractContextManager[int]:
+    """End an earlier request about the application's snapshots. Gives the lock, for children."""
     pool.mount(create)
-    with (volume_tasks.STATE / f"{pool.folder_of(application).name}.pool").open("a+") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            lock.seek(0)
-            with contextlib.suppress(ProcessLookupError, ValueError):  # it is ending by itself
-                os.kill(int(lock.read()), signal.SIGTERM)  # systemd ends its children
-            fcntl.flock(lock, fcntl.LOCK_EX)
-        lock.truncate(0)
-        print(os.getpid(), file=lock, flush=True)
-        try:
-            yield lock.fileno()
-        finally:
-            lock.truncate(0)
+    return volume_tasks.supersede(f"snapshots of {application}")
 
 
 def _current(task: VolumeTask) -> list[Storage]:
@@ -73,21 +60,16 @@ def _current(task: VolumeTask) -> list[Storage]:
         if is_folder(storage.name) or not storage.is_plain:
             raise CtlError(f"{storage.name} is no plain volume, and can have no snapshots: use one in its place")
         if generation := task.volumes[storage.name]:
-            volume_tasks.require_current(storage, generation)
+            volume_tasks.require_current(storage, generation, task.name)
         if storage.subvolume:  # the disk may have been full when it entered the pool
             storage.note_entry()
     return [one for one in found if one.path is not None]
 
 
-def _require_space(size: int) -> None:
-    if (free := pool.free_bytes()) < size + RESERVE:
-        raise CtlError(f"has {size_text(free)} free, and needs {size_text(size + RESERVE)} in {pool.POOL}: make room")
-
-
 def _copy_into(storage: Storage, subvolume: Path, final: bool) -> None:
     copy, since = subvolume / f".{storage.name}", int(time.time()) - 2
     if not copy.exists():
-        _require_space(storage.size())
+        pool.require_room(subvolume, storage.size())
         copy.mkdir()
     if final:
         volume_tasks.require_unwritten(storage)
@@ -95,7 +77,7 @@ def _copy_into(storage: Storage, subvolume: Path, final: bool) -> None:
         output("sync", "--file-system", str(storage.folder))
     volume_tasks.rsync(storage.name, f"{storage.folder}/", f"{copy}/", allowed=(0,) if final else (0, VANISHED))
     if not final:
-        _require_space(volume_tasks.expect_changes(copy, since))
+        pool.require_room(subvolume, volume_tasks.expect_changes(copy, since))
 
 
 def enter_pool(task: VolumeTask) -> VolumeReport:
@@ -154,25 +136,53 @@ def _stream(connection: socket.socket, lock: int, is_compressed: bool, *words: s
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, PATIENCE)
     streams: Any = {"stdout" if words[0] == "send" else "stdin": connection.fileno()}
     script = _COMPRESSED[words[0]] if is_compressed else '"$@"'
-    done = subprocess.run(
-        ["nice", "bash", "-o", "pipefail", "-c", script, "bash", "btrfs", "--quiet", *words],
-        **streams,
-        stderr=subprocess.PIPE,
-        text=True,
-        pass_fds=(lock,),
-        check=False,  # raised below, with btrfs's reason
-    )
-    if done.returncode:
+    command = ["nice", "bash", "-o", "pipefail", "-c", script, "bash", "btrfs", "--quiet", *words]
+    with subprocess.Popen(
+        command, **streams, stderr=subprocess.PIPE, text=True, pass_fds=(lock,), process_group=0
+    ) as process:
+        try:
+            problem = _await_stream(process, is_bounded=words[0] == "receive")
+        except CtlError:
+            os.killpg(process.pid, signal.SIGKILL)
+            process.communicate()
+            raise
+    if process.returncode:
+        done = subprocess.CompletedProcess(["btrfs"], process.returncode, "", problem)
         raise CtlError(f"btrfs {words[0]} has failed: {reason(done)}")
 
 
-def _prune(task: VolumeTask) -> list[str]:
+def _await_stream(process: subprocess.Popen[str], is_bounded: bool) -> str:
+    """Return a process's errors at its end. If it is bounded, raise CtlError as soon as the pool lacks room."""
+    while True:
+        try:
+            return process.communicate(timeout=ROOM_SECONDS)[1]
+        except subprocess.TimeoutExpired:
+            if is_bounded:
+                pool.require_room(pool.POOL)
+
+
+def _prune(task: VolumeTask, spare_newest: bool = False) -> list[str]:
     """Remove the snapshots before the task's that the cluster has no record of, and return the others."""
     found, number = pool.snapshots(task.name), task.snapshot.partition("-")[0]
-    gone = [name for name in found if name not in task.keep and name.partition("-")[0] <= number]
+    kept = (*task.keep, *found[-1:] * spare_newest)
+    gone = [name for name in found if name not in kept and name.partition("-")[0] <= number]
     for name in gone:
         pool.delete(pool.snapshot_path(task.name, name))
+    if not task.final:
+        pool.reclaim()
     return [name for name in found if name not in gone]
+
+
+def _describe(task: VolumeTask, folders: dict[str, str]) -> pool.Snapshot:
+    return pool.Snapshot(replace(task.content or StoredSnapshot(task.name, ""), name=task.snapshot), folders)
+
+
+def _require_room_there(room: int, size: int) -> None:
+    if room < size:
+        raise CtlError(
+            f"the other machine has room for {size_text(max(room, 0))} beside its reserve, and the copy needs"
+            f" {size_text(size)}: make room there"
+        )
 
 
 def _connect(task: VolumeTask) -> socket.socket:
@@ -198,21 +208,21 @@ def send_snapshot(task: VolumeTask) -> VolumeReport:
         own = _prune(task)
         output("btrfs", "--quiet", "subvolume", "snapshot", "-r", str(subvolumes.pop()), str(path))
         folders = {one.name: one.folder.name for one in storages}
+        _describe(task, folders).write()
         if task.final:  # this machine is the standby from then on
-            _folders_file(task.name, task.snapshot).write_text(json.dumps(folders))
-            output("sync", str(_folders_file(task.name, task.snapshot)), str(path.parent))
+            output("sync", str(path.with_suffix(".json")), str(path.parent))
         with _connect(task) as connection:
-            backups = volume_tasks.backup_records(task.units)
-            _say(connection, password=task.password, folders=folders, backups=backups, zstd=bool(shutil.which("zstd")))
+            _say(connection, password=task.password, folders=folders, zstd=bool(shutil.which("zstd")))
             theirs = _hear(connection)
             parent = max(set(own).intersection(theirs["snapshots"]), default="")
-            needed = RESERVE + (0 if parent else sum(one.size() for one in storages))
-            if theirs["free"] < needed:
-                raise CtlError(f"the other machine has {size_text(theirs['free'])} free, and needs {size_text(needed)}")
             options = ("-p", str(pool.snapshot_path(task.name, parent))) if parent else ()
-            if parent:
-                pair = pool.snapshot_path(task.name, parent), path
-                threading.Thread(target=pool.prefetch, args=pair, daemon=True).start()
+            changes: Iterable[tuple[str, int, int]] = pool.list_changes(Path(options[1]), path) if options else ()
+            if not task.final:  # that one is small, and services wait for it
+                changes = list(changes)
+                size = sum(one[2] for one in changes)
+                if not parent or size > theirs["room"]:  # holes count among the changes
+                    _require_room_there(theirs["room"], min(size or 2**63, sum(one.size() for one in storages)))
+            threading.Thread(target=pool.prefetch, args=(changes,), daemon=True).start()
             _stream(connection, lock, theirs.get("zstd", False), "send", *options, str(path))
     return VolumeReport(task.name, exists=True)
 
@@ -234,46 +244,53 @@ def _accept(task: VolumeTask) -> tuple[socket.socket, dict[str, Any]]:
             connection.close()
 
 
-def _folders_file(application: str, snapshot: str) -> Path:
-    """Has the folder of each volume in a snapshot."""
-    return pool.folder_of(application) / f"{snapshot}.json"
-
-
 def receive_snapshot(task: VolumeTask) -> VolumeReport:
-    """Take the snapshot that another machine sends, and have it on the disk."""
+    """Take the snapshot that another machine sends, and have it on the disk. What arrives in part is removed."""
     with _alone(task.name) as lock:
-        own, free, folder = _prune(task), pool.free_bytes(), pool.folder_of(task.name)
-        for file in folder.glob("*.json"):
-            if file.stem not in own:
-                file.unlink()
+        # after a restore of etcd the newest one has no record, and may be the last copy
+        _prune(task, spare_newest=True)
+        own, folder = [one.content.name for one in pool.read_snapshots(task.name)], pool.folder_of(task.name)
+        room = pool.measure_room(folder)
         connection, said = _accept(task)
-        with connection:
-            is_compressed = bool(said.get("zstd") and shutil.which("zstd"))
-            _say(connection, snapshots=own, free=free, zstd=is_compressed)
-            _folders_file(task.name, task.snapshot).write_text(json.dumps(said["folders"]))
-            _stream(connection, lock, is_compressed, "receive", "-e", str(folder))
-        if task.snapshot not in pool.snapshots(task.name):
-            raise CtlError("the snapshot has not arrived")
+        try:
+            with connection:
+                is_compressed = bool(said.get("zstd") and shutil.which("zstd"))
+                _say(connection, snapshots=own, room=room, zstd=is_compressed)
+                _describe(task, said["folders"]).write()
+                _stream(connection, lock, is_compressed, "receive", "-e", str(folder))
+            if task.snapshot not in pool.snapshots(task.name):
+                raise CtlError("the snapshot has not arrived")
+        except CtlError:
+            pool.delete(pool.snapshot_path(task.name, task.snapshot))
+            pool.trim()
+            raise
         output("sync", "--file-system", str(folder))
-        volume_tasks.take_over_backups(task.units, said["backups"])
     return VolumeReport(task.name, exists=True)
 
 
+def _require_older(storage: Storage, task: VolumeTask) -> None:
+    """Raise CtlError if a volume has been in use here since the copy was made: etcd has gone back in time."""
+    marker, ids = storage.marker(), task.content.ids if task.content else {}
+    is_same = marker and marker.record and ids.get(storage.name, "") in ("", marker.record.id)
+    if marker and is_same and marker.generation >= task.volumes[storage.name]:
+        raise CtlError(f"has newer data in {storage.name} than its standby copy: see 'flotilla volume ls'")
+
+
 def promote(task: VolumeTask) -> VolumeReport:
-    """Make volumes of a snapshot, with the task's generations. Nothing that has files is replaced."""
+    """Make volumes of a snapshot, with the task's generations. Volumes that have their names are set aside."""
     with _alone(task.name, create=False):
-        snapshot, live = pool.snapshot_path(task.name, task.snapshot), pool.folder_of(task.name) / f"live-{task.token}"
-        if not snapshot.exists():
-            raise CtlError(f"has lost its standby copy of {task.name}")
-        folders = json.loads(_folders_file(task.name, task.snapshot).read_text())
+        snapshot, live = pool.find_snapshot(task.name, task.snapshot), pool.folder_of(task.name) / f"live-{task.token}"
+        folders, label = snapshot.folders, format_aside_label(time.time())
         storages = [Storage(name) for name in task.volumes if name in folders]
+        for storage in storages:
+            _require_older(storage, task)
         for storage in storages:
             # an earlier leader may have got this far, with another snapshot
             if storage.subvolume == live:
                 storage.remove()
-            storage.check_free()
+            storage.set_aside(label, task.name)
         pool.delete(live)
-        output("btrfs", "--quiet", "subvolume", "snapshot", str(snapshot), str(live))
+        output("btrfs", "--quiet", "subvolume", "snapshot", str(snapshot.path), str(live))
         for other in {*live.iterdir()} - {live / folders[one.name] for one in storages}:
             shutil.rmtree(other)
         for storage in storages:
@@ -289,7 +306,6 @@ def drop_snapshots(task: VolumeTask) -> VolumeReport:
         with _alone(task.name, create=False):
             for name in pool.snapshots(task.name):
                 pool.delete(pool.snapshot_path(task.name, name))
-                _folders_file(task.name, name).unlink(missing_ok=True)
             pool.delete(pool.folder_of(task.name) / _INCOMING)
             pool.trim()
     return VolumeReport(task.name)

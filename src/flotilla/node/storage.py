@@ -15,16 +15,20 @@ import hashlib
 import json
 import os
 import re
+import secrets
 import shutil
-from dataclasses import dataclass, replace
+import socket
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from ..client.errors import CtlError
 from ..common import codec
 from ..common.atomic_file import write_atomic
-from ..common.volumes import MARKER, UNRECORDED, VOLUME_NAME, is_folder, overlaps
+from ..common.unit.records import SYSTEM_FOLDERS
+from ..common.volumes import MARKER, UNRECORDED, VOLUME_NAME, Marker, Volume, is_bind, is_folder, overlaps
 from . import pool
+from .foreign_containers import describe_foreign
 from .programs import output, reason, run
 from .required_volumes import release
 from .subfolders import MOUNTS
@@ -32,24 +36,6 @@ from .subfolders import MOUNTS
 FOLDER_MARKERS = Path("/var/lib/flotilla/volumes")
 INCOMING = "flotilla-incoming"
 ENGINE_SECONDS = 45
-
-
-@dataclass(frozen=True)
-class Marker:
-    """What a machine has noted beside data.
-
-    :ivar generation: as in the cluster's record
-    :ivar token: of the last move or copy that they were part of
-    :ivar complete: false from the moment that a copy takes their place until it is on the disk
-    :ivar mount_point: of the file system that a folder was on
-    :ivar restorer: the unit that has last been told to restore them; others wait until it has
-    """
-
-    generation: int
-    token: str = ""
-    complete: bool = True
-    mount_point: str = ""
-    restorer: str = ""
 
 
 def digest(name: str) -> str:
@@ -74,6 +60,18 @@ def exchange(one: Path, other: Path) -> None:
     output("sync", str(one.parent), str(other.parent))
 
 
+def inspect_containers(*options: str) -> list[dict[str, Any]]:
+    """Return what the engine knows of the containers that ``docker ps`` lists with these options. Raises CtlError."""
+    ids = output("docker", "ps", "--quiet", *options).split()
+    # it fails for a container that has gone since, and still lists the others
+    return list(json.loads(run("docker", "inspect", "--type=container", *ids).stdout or "[]")) if ids else []
+
+
+def _list_written_folders() -> set[str]:
+    sources = (mount["Source"] for one in inspect_containers("--all") for mount in one["Mounts"] if mount["RW"])
+    return {os.path.realpath(one) for one in sources if one and not re.fullmatch(SYSTEM_FOLDERS, one)}
+
+
 def _mount_point(path: Path) -> str:
     return str(next(one for one in (path, *path.parents) if os.path.ismount(one)))
 
@@ -95,32 +93,38 @@ class Storage:
     :ivar path: where its data are; None if it does not exist
     :ivar entry: where the engine has them, which for a volume in the pool is a link to ``path``
     :ivar is_plain: whether that is a folder of its own, and no device or other driver's mount
+    :ivar bound: the folder of the machine that its driver binds, or ""
     """
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, known: dict[str, Any] | None = None) -> None:
+        """:param known: what the engine has just said of it"""
         if not VOLUME_NAME.fullmatch(name) or {".", ".."}.intersection(name.split("/")):
             raise CtlError(f"{name!r} is neither the name of a volume nor an absolute path")
         self.name = name
         self.path: Path | None = None
         self.entry = Path(name)
         self.is_plain = True
-        self._look()
+        self.bound = ""
+        self._look(known)
 
     def _inspect(self) -> dict[str, Any]:
         return inspect_volume(self.name)
 
-    def _look(self) -> None:
+    def _look(self, known: dict[str, Any] | None = None) -> None:
         if is_folder(self.name):
             self.path = Path(self.name) if os.path.exists(self.name) else None
             return
-        known = self._inspect()
+        known = known or self._inspect()
         self.entry = Path(known.get("Mountpoint", self.name))
         self.path = self.entry if known else None
         if known and self.entry.is_symlink() and (linked := self.entry.readlink()).is_relative_to(pool.POOL):
             if not linked.exists():
                 pool.mount()
             self.path = linked
-        self.is_plain = known.get("Driver", "local") == "local" and "device" not in (known.get("Options") or {})
+        options = known.get("Options") or {}
+        self.is_plain = known.get("Driver", "local") == "local" and "device" not in options
+        is_bound = is_bind(f"{key}={value}" for key, value in options.items())
+        self.bound = os.path.normpath(options["device"]) if is_bound and "device" in options else ""
 
     @property
     def subvolume(self) -> Path | None:
@@ -175,9 +179,7 @@ class Storage:
 
     def containers(self, writable: bool) -> tuple[str, ...]:
         """Return the names of the running containers that have mounted it, or a part of it."""
-        ids = output("docker", "ps", "--quiet").split() if self.path else []
-        # it fails for a container that has gone since, and still lists the others
-        found = json.loads(run("docker", "inspect", "--type=container", *ids).stdout or "[]") if ids else []
+        found = inspect_containers() if self.path else []
         subfolders = f"{MOUNTS}/{self.name}"
 
         def is_it(source: str) -> bool:
@@ -219,6 +221,10 @@ class Storage:
         """Remove its marker."""
         if file := self._marker_file():
             file.unlink(missing_ok=True)
+
+    def retire(self) -> None:
+        """Note that the files of a folder are out of date, so that no earlier record can start a unit on them."""
+        self.mark(Marker(0, complete=False))
 
     def has_lost_its_disk(self) -> bool:
         """Whether it is an empty folder on another file system than when it was marked."""
@@ -276,19 +282,81 @@ class Storage:
 
     def incoming(self) -> Storage:
         """Return the place on the same file system at which a copy is made before it takes this one's name."""
-        return Storage(f"{self.name}.{INCOMING}" if is_folder(self.name) else f"{INCOMING}.{digest(self.name)}")
+        return Storage(
+            f"{os.path.realpath(self.name)}.{INCOMING}" if is_folder(self.name) else f"{INCOMING}.{digest(self.name)}"
+        )
 
     def check_free(self) -> None:
         """Raise CtlError if a copy cannot take its place without replacing something."""
         if not self.is_empty():
-            how = f"rename {self.name}" if is_folder(self.name) else f"remove it with 'docker volume rm {self.name}'"
+            remove = f"remove it with 'flotilla volume rm --machine {socket.gethostname()} {self.name}'"
+            how = f"rename {self.name}" if is_folder(self.name) else remove
             raise CtlError(
                 f"has files in {self.name} already, and nothing is copied over them: look at them, and {how}"
             )
         if self.path is not None and os.path.ismount(self.folder):
             raise CtlError(f"has a file system of its own at {self.name}: have the service use a folder in it")
+        self.require_unmounted()
+
+    @property
+    def can_be_renamed(self) -> bool:
+        """Whether it is missing, or a folder of its own: no file, link, mount point or mount of a driver."""
+        if self.path is None or not is_folder(self.name):
+            return self.is_plain
+        return self.path.is_dir() and self.path.resolve() == self.path and not os.path.ismount(self.path)
+
+    def find_files(self) -> Path:
+        """Return the folder with its files, also while no container runs. No link that a container may have made
+        leads there."""
+        if not (self.bound or is_folder(self.name)):
+            return self.folder.resolve()
+        path = Path(self.bound or self.name)
+        links = [one for one in (path, *path.parents) if one.is_symlink()]
+        for source in _list_written_folders() if links else ():
+            if link := next((one for one in links if one.parent.resolve().is_relative_to(source)), None):
+                raise CtlError(
+                    f"{link} is a symbolic link inside {source}, where a container may have put it, and is not"
+                    " followed: replace it with a folder, or name its target in volumes"
+                )
+        if not path.is_dir():
+            raise CtlError(f"{path} is no folder, and only folders are copied: mount its folder, or add :ro")
+        return path.resolve()
+
+    def require_unmounted(self) -> None:
+        """Raise CtlError if a running container has it."""
         if users := self.containers(writable=False):
             raise CtlError(f"runs {', '.join(users)} with {self.name}: stop that first")
+
+    def list_foreign_containers(self) -> list[str]:
+        """Return the names of the containers of others, running or not, for which the engine would not remove it."""
+        found = [] if is_folder(self.name) else inspect_containers("--all", f"--filter=volume={self.name}")
+        return [one.name for one in describe_foreign(found)]
+
+    def rename(self, name: str) -> Storage:
+        """Give its data another name, without its marker, and return that volume or folder."""
+        self.require_unmounted()
+        (renamed := Storage(name)).check_free()
+        renamed.create(like=self.folder)
+        exchange(self.entry, renamed.entry)
+        self._look()
+        self.remove()
+        return Storage(name)
+
+    def set_aside(self, label: str, application: str) -> None:
+        """Free its name. Its data get the name ``NAME.LABEL``, and a marker from which the cluster makes a record."""
+        name = f"{self.name}.{label}"
+        if self.path is None:
+            return
+        # an empty volume belongs to the moment too, unless it is what a loss or an interruption has left
+        if self.is_empty() and (self.has_lost_its_disk() or not self.marker() or not Storage(name).is_empty()):
+            self.remove()
+        else:
+            self.rename(name).mark_as_copy(self.name, label, application)
+
+    def mark_as_copy(self, original: str, label: str, application: str) -> None:
+        """Note that it has what was set aside of another volume."""
+        record = Volume(self.name, "", application, used=True, id=secrets.token_hex(8), copy_of=original, label=label)
+        self.mark(Marker(1, record=record))
 
     def install(self, marker: Marker) -> None:
         """Put the incoming copy in its place. An interruption leaves a marker that is not complete."""

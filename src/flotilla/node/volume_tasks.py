@@ -16,12 +16,12 @@ import fcntl
 import json
 import os
 import shutil
+import signal
 import socket
+import subprocess
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict
-from datetime import UTC, datetime
-from functools import partial
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from ..client.errors import CtlError, UsageError
@@ -30,17 +30,17 @@ from ..common import machine_requests as requests
 from ..common.atomic_file import write_atomic
 from ..common.layout import RUNTIME
 from ..common.machine_requests import COPY_SECONDS, VolumeReport, VolumeTask
-from ..common.volumes import is_folder, size_text
-from . import replica, required_volumes
+from ..common.volumes import Marker, Volume, advise_on_loss, is_folder, size_text
+from . import pool, required_volumes
 from .programs import mesh_address, output, run
-from .storage import Marker, Storage, digest, exchange
+from .storage import Storage, digest
 from .transfer_ports import next_replica_port
 
 STATE = Path(f"{RUNTIME}/transfers")
 #: Bytes that a machine keeps free beside a copy.
 RESERVE = 256 << 20
 MEASURE_SECONDS = 20
-BEFORE_MOVE_SECONDS = 300
+COMMAND_SECONDS = 300
 # --modify-window=-1 compares nanoseconds. Never add --inplace: with --sparse, rsync 3.2.7 then leaves the old bytes
 # where a file now ends in zeros, and ends with 0. A changed file is written anew beside the old one instead.
 _RSYNC = (
@@ -88,7 +88,27 @@ def locked(name: str) -> Iterator[Storage]:
         yield Storage(name)
 
 
-def _alone(name: str) -> contextlib.AbstractContextManager[Storage]:
+@contextlib.contextmanager
+def supersede(subject: str) -> Iterator[int]:
+    """End an earlier request about a subject, which the leader has given up. Gives the lock, for children."""
+    STATE.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with (STATE / f"{digest(subject)}.request").open("a+") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            lock.seek(0)
+            with contextlib.suppress(ProcessLookupError, ValueError):  # it is ending by itself
+                os.kill(int(lock.read()), signal.SIGTERM)  # systemd ends its children
+            fcntl.flock(lock, fcntl.LOCK_EX)
+        lock.truncate(0)
+        print(os.getpid(), file=lock, flush=True)
+        try:
+            yield lock.fileno()
+        finally:
+            lock.truncate(0)
+
+
+def take_over(name: str) -> contextlib.AbstractContextManager[Storage]:
     """End the copy that an earlier request may still be making, and keep others waiting."""
     _stop("receive", name)
     return locked(name)
@@ -141,53 +161,53 @@ def mark(task: VolumeTask) -> VolumeReport:
     """Note that what is there is the volume of the cluster's record, and say what it is."""
     storage = Storage(task.name)
     if storage.path is not None:
-        storage.mark(Marker(task.generation))
+        storage.mark(Marker(task.generation, record=task.record))
     return VolumeReport(task.name, storage.path is not None, storage.is_empty(), storage.size(MEASURE_SECONDS))
 
 
-def _is_restoring(unit: str) -> bool:
-    return bool(unit and replica.read_record(replica.RECORDS / f"{unit}.json").restore)
-
-
-def require_current(storage: Storage, generation: int) -> None:
+def require_current(storage: Storage, generation: int, application: str = "") -> None:
+    """Raise CtlError unless a volume has its data, and these are not older than a generation."""
     name, marker = storage.name, storage.marker()
-    hint = required_volumes.hint(name)
+    hint = advise_on_loss(name, application)
     if storage.has_lost_its_disk():
         raise CtlError(f"{name} is empty, and its file system is not mounted: mount that, or {hint}")
     if storage.path is None or (marker is None and storage.is_empty()):
         raise CtlError(f"{name} has had data on this machine, and is {'empty' if storage.path else 'gone'}: {hint}")
     if marker and (marker.generation < generation or not marker.complete):
         raise CtlError(f"{name} is an older or incomplete copy on this machine: {hint}")
-    if marker and _is_restoring(marker.restorer):
-        raise CtlError(f"{name} is being restored by {marker.restorer}: wait for that")
+
+
+def confirm_marker(marker: Marker | None, record: Volume) -> Marker:
+    """Return the marker of data that the cluster counts as those of a record. One of later or other data stays.
+
+    The token of the move that has brought them goes, so that no earlier state of etcd can take that move back.
+    """
+    if marker is None or (marker.generation == record.generation and marker.record is None):
+        return Marker(record.generation, record=record)
+    is_same = marker.generation == record.generation and marker.record and marker.record.id in ("", record.id)
+    return replace(marker, record=record) if is_same else marker
 
 
 def check(task: VolumeTask) -> VolumeReport:
-    """Fail unless the data are there, and not older than the record; or the unit is about to restore.
-
-    :param task: is ``final`` if the unit has the volume in its backups
-    """
+    """Fail unless the data are there, and not older than the record; note that record beside them."""
     with locked(task.name) as storage:
-        if restorer := next(filter(_is_restoring, task.units), ""):
-            if task.final:
-                if storage.is_plain:  # any other one exists, and has no folder of its own
-                    storage.create()
-                storage.mark(Marker(task.generation, restorer=restorer))
-            return VolumeReport(task.name, exists=True)
-        require_current(storage, task.generation)
-        if not storage.marker():
-            storage.mark(Marker(task.generation))
+        require_current(storage, task.generation, task.record.application if task.record else "")
+        if task.record and (marker := confirm_marker(storage.marker(), task.record)) != storage.marker():
+            storage.mark(marker)
         for unit in task.units if storage.is_plain and not is_folder(task.name) else ():
             required_volumes.require(unit, task.name, str(storage.entry))
     return VolumeReport(task.name, exists=True)
 
 
-def before_move(task: VolumeTask) -> VolumeReport:
-    """Run a service's command for writing out what it has in memory, if the task's unit has a container."""
-    for container in output("docker", "ps", "--quiet", f"--filter=label=flotilla.unit={task.name}").split():
+def run_command(task: VolumeTask) -> VolumeReport:
+    """Run a shell command in the container of the task's unit. The report's ``exists`` tells whether it has one."""
+    containers = output("docker", "ps", "--quiet", f"--filter=label=flotilla.unit={task.name}").split()
+    for container in containers:
         words = ("docker", "exec", container, "sh", "-c", str(json.loads(task.command)))
-        output("timeout", "--verbose", str(BEFORE_MOVE_SECONDS), *words)
-    return VolumeReport(task.name)
+        if (done := run("timeout", "--verbose", str(COMMAND_SECONDS), *words)).returncode:
+            said = " ".join(f"{done.stdout} {done.stderr}".split())[-300:]
+            raise CtlError(f"it has exited with {done.returncode}{f': {said}' * bool(said)}")
+    return VolumeReport(task.name, exists=bool(containers))
 
 
 def _start_daemon(task: VolumeTask, folder: Path) -> int:
@@ -219,7 +239,7 @@ def require_unwritten(storage: Storage) -> None:
 def hand_over(storage: Storage, generation: int, token: str) -> None:
     """Note that a volume to which nothing writes gets its last copy for the move with this token."""
     require_unwritten(storage)
-    storage.mark(Marker((storage.marker() or Marker(generation or 1)).generation, token))
+    storage.mark(replace(storage.marker() or Marker(generation or 1), token=token, complete=True))
 
 
 def serve(task: VolumeTask) -> VolumeReport:
@@ -235,25 +255,7 @@ def serve(task: VolumeTask) -> VolumeReport:
         output("sync", "--file-system", str(folder))
         return VolumeReport(task.name, True, size=storage.size(), port=_start_daemon(task, folder), since=since)
     hand_over(storage, task.generation, task.token)
-    return VolumeReport(task.name, True, port=_start_daemon(task, folder), backups=backup_records(task.units))
-
-
-def write_backup_record(unit: str, record: Mapping[str, object]) -> None:
-    replica.RECORDS.mkdir(mode=0o700, parents=True, exist_ok=True)
-    write_atomic(replica.RECORDS / f"{unit}.json", json.dumps(record), 0o600)
-
-
-def backup_records(units: Sequence[str]) -> dict[str, str]:
-    """Return what this machine has noted of these units' backups, for the machine that gets their volumes."""
-    files = {unit: replica.RECORDS / f"{unit}.json" for unit in units}
-    return {unit: file.read_text() for unit, file in files.items() if file.exists()}
-
-
-def take_over_backups(units: Sequence[str], records: Mapping[str, str]) -> None:
-    """The backups of a replica go on as one series, and none that was made so far is newer than these data."""
-    for unit in set(units).intersection(records):
-        seen = datetime.now(UTC).isoformat()
-        write_backup_record(unit, {**asdict(replica.Record()), **json.loads(records[unit]), "seen": seen})
+    return VolumeReport(task.name, True, port=_start_daemon(task, folder))
 
 
 def expect_changes(folder: Path, since: int) -> int:
@@ -270,7 +272,7 @@ def expect_changes(folder: Path, since: int) -> int:
 
 def receive(task: VolumeTask) -> VolumeReport:
     """Copy what the source of a move serves. The last copy becomes the volume, with the task's generation."""
-    with _alone(task.name) as storage:
+    with take_over(task.name) as storage:
         marker = storage.marker()
         if marker and marker.token == task.token and storage.path is not None:
             if marker.complete:
@@ -286,45 +288,30 @@ def receive(task: VolumeTask) -> VolumeReport:
         source = f"rsync://flotilla@{task.peer}:{task.port}/volume/"
         rsync(task.name, *options, source, f"{folder}/", allowed=(0,) if task.final else (0, VANISHED))
         if task.final:
-            take_over_backups(task.units, task.backups)
             storage.install(Marker(task.generation, task.token))
         else:
             _make_room(folder, expect_changes(folder, task.since), task)
     return VolumeReport(task.name, exists=True)
 
 
+def name_source(source: Storage) -> str:
+    """Return rsync's word for the content of a volume or folder, or for a file. Nothing may write to it."""
+    if writers := source.containers(writable=True):
+        raise CtlError(f"runs {', '.join(writers)}, which writes to {source.name}: stop it first")
+    is_file = source.path and source.path.is_file() and source.path.resolve() == source.path
+    return str(source.path) if is_file else f"{source.find_files() if source.bound else source.folder}/"
+
+
 def copy(task: VolumeTask) -> VolumeReport:
     """Make a volume of a copy of another volume, folder or file of this machine, to which nothing may write."""
-    source = Storage(task.source)
-    if writers := source.containers(writable=True):
-        raise CtlError(f"runs {', '.join(writers)}, which writes to {task.source}: stop it first")
-    with _alone(task.name) as storage:
+    origin = name_source(source := Storage(task.source))
+    with take_over(task.name) as storage:
         storage.check_free()
-        incoming = storage.incoming()
-        is_file = source.path and source.path.is_file() and source.path.resolve() == source.path
-        origin, folder = str(source.path) if is_file else f"{source.folder}/", incoming.create()
+        folder = (incoming := storage.incoming()).create()
         _make_room(folder, (size := source.size()) - incoming.size(), task)
         rsync(task.name, "--ignore-times", origin, f"{folder}/")
         storage.install(Marker(task.generation, task.token))
     return VolumeReport(task.name, exists=True, size=size)
-
-
-def install(task: VolumeTask) -> VolumeReport:
-    """Make a volume of what ``node volume-archive import`` has unpacked."""
-    with _alone(task.name) as storage:
-        storage.install(Marker(task.generation, task.token))
-        return VolumeReport(task.name, exists=True, size=storage.size(MEASURE_SECONDS))
-
-
-def _rename(storage: Storage, name: str) -> None:
-    """Give a volume another name; an empty one is only removed. The marker does not go with the data."""
-    if users := storage.containers(writable=False):
-        raise CtlError(f"still runs {', '.join(users)} with {storage.name}")
-    if not storage.is_empty():
-        (renamed := Storage(name)).check_free()
-        renamed.create(like=storage.folder)
-        exchange(storage.entry, renamed.entry)
-    Storage(storage.name).remove()
 
 
 def _report_kept(name: str) -> VolumeReport:
@@ -345,96 +332,69 @@ def discard(task: VolumeTask) -> VolumeReport:
     may have further uses for it.
     """
     _stop("serve", task.name)
-    with _alone(task.name) as storage:
+    with take_over(task.name) as storage:
         storage.incoming().remove()
         marker = storage.marker()
         if task.generation and marker and marker.token == task.token:
-            if _is_restoring(marker.restorer):
-                write_backup_record(marker.restorer, asdict(replica.Record()))
             if task.keep_as and _may_keep(storage, marker):
-                _rename(storage, task.keep_as)
+                storage.rename(task.keep_as)
             elif not is_folder(task.name) or marker.generation > task.generation:
                 storage.remove()
-            storage.forget()
+            else:
+                storage.retire()
     for suffix in ("secrets", "conf", "password"):
         (STATE / f"{digest(task.name)}.{suffix}").unlink(missing_ok=True)
     return _report_kept(task.keep_as) if task.keep_as else VolumeReport(task.name)
 
 
-def restore(session: Session, task: VolumeTask) -> VolumeReport:
-    """Name the newest backup of the task's unit until a time; with ``final``, have its next start restore that."""
-    own = replica.Replica(session, task.units[0])
-    backups = own.repository.backups()
-    until = datetime.fromisoformat(task.source) if task.source else datetime.max.replace(tzinfo=UTC)
-    now = datetime.now(UTC)
-    if (backup := replica.chosen(backups, until)) is None:
-        first = f"the oldest is {replica.described(backups[0], now)}" if backups else "there is none at all"
-        raise CtlError(f"has no such backup of {own.unit}: {first}")
-    if task.name in replica.find_left_out(backup, own.sources).values():
-        raise CtlError(
-            f"cannot restore {task.name}, which {own.unit} did not mount at the same path in"
-            f" {replica.described(backup, now)}: choose a later backup with --time"
-        )
-    if task.final:
-        own.keep(restore=backup.id)
-    return VolumeReport(task.name, text=replica.describe_restore(backup, own.sources, now))
-
-
-def expect_restore(task: VolumeTask) -> VolumeReport:
-    """Make an empty volume, which the task's unit fills from its newest backup until a time before anything starts."""
-    with _alone(task.name) as storage:
-        storage.check_free()
-        storage.create()
-        (unit,) = task.units
-        write_backup_record(unit, asdict(replica.Record(restore=f"{replica.NEWEST}{task.source}")))
-        storage.mark(Marker(task.generation, task.token, restorer=unit))
-    return VolumeReport(task.name, exists=True)
-
-
 def keep_aside(task: VolumeTask) -> VolumeReport:
     """Rename a volume that another machine has taken over without its last changes, and report the new one.
 
-    A folder keeps its files.
+    Data that are newer than the task's generation stay: the task is from a snapshot of etcd. A folder that cannot be
+    renamed keeps its files.
     """
-    with _alone(task.name) as storage:
-        if is_folder(task.name):
-            storage.forget()
+    with take_over(task.name) as storage:
+        if (marker := storage.marker()) and marker.record and marker.generation > task.generation:
             return VolumeReport(task.name)
-        _rename(storage, name := f"{task.name}.{task.token}")
-    return _report_kept(name)
+        if not storage.can_be_renamed:
+            storage.retire()
+            return VolumeReport(task.name)
+        storage.set_aside(task.token, task.record.application if task.record else "")
+    return _report_kept(f"{task.name}.{task.token}")
 
 
-def actions(session: Session) -> dict[str, Callable[[VolumeTask], VolumeReport]]:
-    """Return the function for each action. All raise CtlError, OSError and ValueError."""
-    return {
-        requests.INSPECT: inspect,
-        requests.MARK: mark,
-        requests.CHECK: check,
-        requests.BEFORE_MOVE: before_move,
-        requests.SERVE: serve,
-        requests.RECEIVE: receive,
-        requests.COPY: copy,
-        requests.INSTALL: install,
-        requests.DISCARD: discard,
-        requests.RESTORE: partial(restore, session),
-        requests.EXPECT_RESTORE: expect_restore,
-        requests.KEEP_ASIDE: keep_aside,
-    }
+#: All raise CtlError, OSError and ValueError.
+ACTIONS: dict[str, Callable[[VolumeTask], VolumeReport]] = {
+    requests.INSPECT: inspect,
+    requests.MARK: mark,
+    requests.CHECK: check,
+    requests.RUN_COMMAND: run_command,
+    requests.SERVE: serve,
+    requests.RECEIVE: receive,
+    requests.COPY: copy,
+    requests.DISCARD: discard,
+    requests.KEEP_ASIDE: keep_aside,
+}
+
+
+def _run_tar(folder: Path, *words: str) -> int:
+    options = ("--numeric-owner", "--acls", "--xattrs", "--xattrs-include=*", "--warning=no-unknown-keyword")
+    return subprocess.call(["tar", "--file=-", f"--directory={folder}", *options, *words])
 
 
 def volume_archive(_session: Session, arguments: list[str]) -> int:
-    """``node volume-archive export|import NAME``: become the tar that ``flotilla volume cp`` talks to."""
-    if len(arguments) != 2 or arguments[0] not in ("export", "import"):
-        raise UsageError("give export or import, and the name of a volume")
+    """``node volume-archive``: run the tar that ``flotilla volume cp`` talks to. An import is only staged."""
     try:
-        storage = Storage(arguments[1])
-        if arguments[0] == "export":
-            folder, words = storage.folder, ["--create", "--sparse", "."]
-        else:
-            storage.check_free()
-            storage.incoming().remove()
-            folder, words = storage.incoming().create(), ["--extract", "--preserve-permissions"]
-        options = ("--numeric-owner", "--acls", "--xattrs", "--xattrs-include=*", "--warning=no-unknown-keyword")
-        os.execvp("tar", ["tar", "--file=-", f"--directory={folder}", *options, *words])
+        match arguments:
+            case ["export", name]:
+                return _run_tar(Storage(name).find_files(), "--create", "--sparse", ".")
+            case ["export-standby", name, application]:
+                snapshot = pool.find_snapshot(application)
+                with pool.hold(snapshot.path) as held:
+                    return _run_tar(held / snapshot.get_folder(name), "--create", "--sparse", ".")
+            case ["import", name]:
+                Storage(name).incoming().remove()
+                return _run_tar(Storage(name).incoming().create(), "--extract", "--preserve-permissions")
     except OSError as error:
         raise CtlError(f"cannot {arguments[0]} {arguments[1]}: {error}") from None
+    raise UsageError("give export or import with the name of a volume, or export-standby with its application too")

@@ -69,18 +69,6 @@ def own_data(service: Service) -> list[str]:
     return [one.source for one in data_mounts(service)]
 
 
-def saved_mounts(service: Service) -> list[Mount]:
-    """Return the mounts that a service's backups have: the data that it writes to. A restore replaces no others."""
-    written = [one for one in data_mounts(service) if not one.read_only]
-    whole = {one.source for one in written if not one.subfolder}
-    return [one for one in written if not (one.subfolder and one.source in whole)]
-
-
-def saved_data(service: Service) -> list[str]:
-    """Return the names of the volumes and folders that are in a service's backups as a whole."""
-    return sorted({one.source for one in saved_mounts(service) if not one.subfolder}) if service.backup else []
-
-
 def with_image_volumes(deployment: Deployment, images: Mapping[str, Image]) -> tuple[Deployment, list[str]]:
     """Return the deployment with a name for each anonymous volume, and warnings where there can be none.
 
@@ -172,13 +160,6 @@ def share_metadata(services: Sequence[Service]) -> list[Service]:
     return [found.get(service.name, service) for service in services]
 
 
-def _may_leave(service: Service) -> list[str]:
-    """Return the data that a service may leave on its machine: all that it gives up, or those that it restores."""
-    if service.constraints.sticky is False:
-        return own_data(service)
-    return saved_data(service) if service.backup and service.backup.restore else []
-
-
 def with_data(services: Sequence[Service]) -> list[Service]:
     """Return the services with the data that decide their machine.
 
@@ -187,7 +168,7 @@ def with_data(services: Sequence[Service]) -> list[Service]:
     found, seconds = {}, standby.interval(one for one in services if not one.is_global)
     for group in groups(services):
         own = {one.name: own_data(one) for one in group}
-        given_up = {name for one in group for name in _may_leave(one)}
+        given_up = {name for one in group if one.constraints.sticky is False for name in own[one.name]}
         may_leave = all(given_up.issuperset(names) for names in own.values())
         of_singles = [name.replace("%i", "1") for one in group if one.constraints.single for name in own[one.name]]
         for service in group:

@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from ..common.machine_requests import MachineRequest
+from ..common.protection import RestorePlan
 from ..common.releases import ClusterState, Release
 from ..common.unit.file import check_options, check_requirements
 from ..common.unit.name import validate_unit_name
@@ -22,7 +23,7 @@ from ..spec.deployment import Deployment
 from ..spec.proxy import Proxy
 from ..spec.request import Deploy, Policy, ReleaseRequest, RollBack
 from ..spec.service import Service
-from . import network, ownership, preflight, rollback, takeover
+from . import clones, network, ownership, preflight, rollback, takeover
 from .errors import PlanError
 from .release import Known, ReleasePlan, plan_release, plan_removal, plan_rollback, plan_scale
 from .validation import IMAGE, MOST_REPLICAS, validate
@@ -49,6 +50,7 @@ def _find_deploy_errors(application: str, deploy: Deploy, now: float) -> list[st
         errors.append(f"the description is of {deployment.name}, and was sent for {application}: use one name")
     names = [deploy.probe_image, *(pin.pinned for pin in deploy.images)]
     errors += [f"{name!r} is not the name of an image" for name in names if name and not IMAGE.fullmatch(name)]
+    errors += clones.find_errors(application, deploy.clone) if deploy.clone else ()
     return errors or validate(deployment, now)
 
 
@@ -78,18 +80,32 @@ def validate_request(application: str, request: ReleaseRequest, now: float) -> l
     return errors + (_find_deploy_errors(application, request.deploy, now) if request.deploy else [])
 
 
+def _plan_clone(deployment: Deployment, deploy: Deploy, known: Known, policy: Policy) -> ReleasePlan:
+    assert deploy.clone is not None
+    state, seed = known.state, RestorePlan()
+    if known.source:
+        deployment, seed = clones.inherit_hostnames(deployment, known.source), clones.plan_seed(deployment, known)
+        known = replace(known, state=replace(state, volumes=(*state.volumes, *(one.volume for one in seed.volumes))))
+        policy = replace(policy, new_volumes=True)  # no machine that is away has data of a new clone
+    plan = plan_release(deployment, {pin.reference: pin for pin in deploy.images}, known, policy)
+    return clones.complete_plan(plan, deploy.clone, seed, state)
+
+
 def _plan_deploy(deploy: Deploy, known: Known, policy: Policy) -> ReleasePlan:
     deployment, state, reports, taken = deploy.deployment, known.state, known.reports, None
     if errors := network.missing_network(state):
         raise PlanError(*errors)
     if reports is not None and deploy.taken_over_on:
         taken = takeover.find_finished_takeover(deployment.name, deploy.taken_over_on, reports)
-    elif reports is not None:
+    elif reports is not None and not deploy.clone:
         taken = takeover.plan_takeover(deployment, state, reports, policy.adopt)
     deployment = takeover.keep_hostnames(deployment, state, reports if reports and taken else ())
     reports = taken.after(reports) if reports and taken else reports
     pins = {pin.reference: pin for pin in deploy.images}
-    plan = plan_release(deployment, pins, replace(known, reports=reports), policy)
+    if deploy.clone:
+        plan = _plan_clone(deployment, deploy, known, policy)
+    else:
+        plan = plan_release(deployment, pins, replace(known, reports=reports), policy)
     return replace(
         plan,
         errors=(*plan.errors, *(() if reports is None else preflight.errors(deployment, plan.release, state, reports))),

@@ -113,7 +113,7 @@ def request_for(
 
 def _packages(deployment: Deployment) -> set[str]:
     """Return the Debian packages whose programs the deployment's units run."""
-    packages = {"restic"} if any(service.backup for service in deployment.services) else set()
+    packages = {"restic"} if deployment.backup else set()
     packages |= {"btrfs-progs"} if any(service.standby for service in deployment.services) else set()
     packages |= {"haproxy"} if deployment.proxies else set()
     return packages | (

@@ -24,7 +24,7 @@ from ..spec.service import Service
 
 def mark_unwritten(deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport]) -> Deployment:
     """Return the deployment with the ``unwritten_volumes`` of each service."""
-    if any(one.standby for one in deployment.services):  # a snapshot has all that may be written to
+    if deployment.backup or any(one.standby for one in deployment.services):  # a copy has all that may be written to
         return deployment
     known = {
         *(one.name for one in state.volumes),
@@ -32,8 +32,8 @@ def mark_unwritten(deployment: Deployment, state: ClusterState, reports: Sequenc
     }
 
     def mark(service: Service) -> Service:
-        copies = {one.volume for one in service.project_files if one.volume and not (one.is_data or service.backup)}
-        # a volume that has come late would be in no backup, and one that replicas share has to be on one machine
+        copies = {one.volume for one in service.project_files if one.volume and not one.is_data}
+        # a volume that replicas share has to be on one machine
         names = copies - known - {*service.concurrent_volumes}
         return replace(service, unwritten_volumes=tuple(sorted(names))) if names else service
 

@@ -15,11 +15,13 @@ from dataclasses import dataclass, field, replace
 from ..common.image_names import is_kept_name
 from ..common.machine_requests import MachineReport
 from ..common.network import ApplicationNetwork, Route
+from ..common.protection import RestorePlan
 from ..common.releases import (
     CREATE,
     REMOVE,
     UPDATE,
     Change,
+    Clone,
     ClusterState,
     ImagePin,
     Release,
@@ -35,7 +37,7 @@ from ..spec.container import ContainerConfig, list_changes
 from ..spec.deployment import Deployment
 from ..spec.request import Policy
 from ..spec.service import Service
-from . import guards, network, ordering, ports, project_files, standby, update_order
+from . import backups, guards, network, ordering, ports, project_files, standby, update_order
 from .claims import compute_claims
 from .data import find_metadata_errors, warn_of_separate_data
 from .errors import Conflict
@@ -49,7 +51,6 @@ from .volumes import VolumePlanner
 _SHOWN_AS = {
     "pinned_image": "image",
     "environment_files": "environment",
-    "backup_file": "backup",
     "is_global": "global",
     "affinity": "",
     "compose_config": "",
@@ -75,6 +76,9 @@ class Known:
     :ivar pending: the releases of other applications that have not ended
     :ivar kept: the application's stored releases by their numbers; only for a rollback
     :ivar reports: what machines have said of their resources; None before they were asked
+    :ivar source: for the first release of a clone, the description of its source
+    :ivar copy: and all that the copy has from which it starts, each volume under its own name and machine
+    :ivar is_copy_local: whether that is a backup which only the machine of the data can read
     """
 
     state: ClusterState
@@ -83,6 +87,9 @@ class Known:
     pending: Pending = field(default_factory=dict)
     kept: Mapping[int, Release] = field(default_factory=dict)
     reports: Sequence[MachineReport] | None = None
+    source: Deployment | None = None
+    copy: RestorePlan = field(default_factory=RestorePlan)
+    is_copy_local: bool = False
 
 
 @dataclass(frozen=True)
@@ -95,6 +102,7 @@ class ReleasePlan:
     :ivar rollback_to: the number of the release that it returns to, or 0
     :ivar versions: as in :class:`Known`, like ``new_files`` and ``reports``
     :ivar takeover: what the client has to do before it asks for the release
+    :ivar clone: what the application is a clone of from then on
     """
 
     release: Release = field(default_factory=Release)
@@ -110,6 +118,7 @@ class ReleasePlan:
     new_files: tuple[str, ...] = ()
     reports: tuple[MachineReport, ...] = ()
     takeover: Takeover | None = None
+    clone: Clone | None = None
 
     @property
     def refusals(self) -> list[str]:
@@ -168,7 +177,7 @@ def _changes(release: Release, state: ClusterState) -> tuple[Change, ...]:
         is_replaced = any(unit.service == name and unit.name in release.replaced for unit in release.units)
         pause = update_order.explain_pause(pair[1]) if pair[1] and is_replaced else ""
         changes.append(Change(name, action, "; ".join(filter(None, (_changed_keys(*pair), pause)))))
-    return tuple(changes)
+    return (*changes, *(backups.list_changes(old or Deployment(""), new) if new else ()))
 
 
 def _drop_image_label(service: Service) -> Service:
@@ -222,6 +231,7 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
         created=tuple(one.name for one in replicas if one.name not in running),
         unplaced=tuple(name for name, unit in stored.items() if unit.unplaced and name in wanted),
         migrations=tuple(unit.name for unit in changed if _is_migration(unit)),
+        seed=RestorePlan(),
         remove_files=(),
         remove_files_on_undo=(),
     )
@@ -303,6 +313,8 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
     planner = VolumePlanner(resolved, state, known.reports, policy.new_volumes)
     unknown_data, volumes = planner.unknown(), planner.plan()
     without_standby, of_standby = standby.judge(resolved.services, state)
+    before = Deployment.from_json(state.release.description) if resolved.backup else None
+    without_backup, of_backup = backups.judge(resolved, before or Deployment(""))
     return replace(
         plan,
         release=_with_certificates(replace(plan.release, monitor=monitor), deployment, state),
@@ -311,11 +323,12 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
             *volumes.errors,
             *update_order.find_errors(resolved.services),
             *without_standby,
+            *without_backup,
             *unresolved,
             *unreachable,
             *guards.bypass_errors(deployment, state),
         ),
-        warnings=(*volumes.warnings, *of_standby, *warn_of_separate_data(resolved.services), *warnings),
+        warnings=(*volumes.warnings, *of_standby, *of_backup, *warn_of_separate_data(resolved.services), *warnings),
         volumes=tuple(volumes.records),
         unknown_data=tuple(unknown_data),
         specs=specs,

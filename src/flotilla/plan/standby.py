@@ -6,15 +6,31 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 
 from ..common.releases import ClusterState
 from ..common.unit.file import requirements
+from ..common.unit.records import FILES
 from ..common.volumes import is_folder
 from ..spec import standby
 from ..spec.deployment import Deployment
 from ..spec.service import Service
 from .data import data_mounts, with_data
+
+#: Paths that each machine has by itself.
+_USUAL = re.compile(r"/|/(bin|lib|lib64|proc|sbin|sys|usr)|/etc/(localtime|timezone|hostname|machine-id)|.*\.sock")
+
+
+def list_machine_paths(service: Service, required_only: bool = False) -> list[str]:
+    """Return the devices, files and folders of the machine that a service uses.
+
+    :param required_only: whether to leave out the writable folders, which the engine creates
+    """
+    config = service.config
+    mounts = (one.source for one in config.volumes if one.read_only or one.must_exist or not required_only)
+    paths = {*mounts, *(one.source for one in config.devices), *config.env_file}
+    return sorted(one for one in paths if is_folder(one) and not one.startswith(f"{FILES}/"))
 
 
 def _service_errors(service: Service, external: set[str]) -> Iterator[str]:
@@ -29,8 +45,8 @@ def _service_errors(service: Service, external: set[str]) -> Iterator[str]:
             yield f"each replica has its own {name}: deploy a service that replicates by itself as another application"
     if service.constraints.machine_id:
         yield "it could run on no other machine: remove constraints.machine_id"
-    if service.constraints.sticky is False or (service.backup and service.backup.restore):
-        yield "it would leave its data behind: remove backup.restore and constraints.sticky"
+    if service.constraints.sticky is False:
+        yield "it would leave its data behind: remove constraints.sticky"
 
 
 def errors(deployment: Deployment) -> list[str]:
@@ -83,4 +99,15 @@ def judge(services: Sequence[Service], state: ClusterState) -> tuple[list[str], 
         f"for the standby, {', '.join(fenced)} will restart once after the release, and from then on stop whenever the"
         " machine is cut off or etcd has no quorum"
     )
-    return sorted(found), [warning] * bool(fenced and own - had)
+    if fenced and not had and 0 < state.etcd_members < 3:
+        found.append(
+            f"standby needs three members of etcd, as no failover is made without a quorum, and there"
+            f" {'is one' if state.etcd_members == 1 else 'are two'}: add more with etcd_scale.yml, or remove standby"
+        )
+    staying = [
+        f"service {one.name} uses {', '.join(paths)} of its machine, which no standby copy has: provide the same on"
+        " the other machines"
+        for one in services
+        if one.standby_seconds and (paths := [path for path in list_machine_paths(one) if not _USUAL.fullmatch(path)])
+    ]
+    return sorted(found), [warning] * bool(fenced and own - had) + staying

@@ -20,15 +20,15 @@ from ..spec import namespaces
 from ..spec import order as _order
 from ..spec.container import ContainerConfig, list_changes, map_texts
 from ..spec.deployment import Deployment
+from ..spec.protection import CALENDAR
 from ..spec.proxy import Proxy
 from ..spec.replica import SPECIFIERS
 from ..spec.run_options import parse_arguments
 from ..spec.service import PORT, Constraints, Health, Service
-from . import network, project_files, standby
+from . import backups, network, project_files, standby
 from . import ports as _ports
 from .claims import compute_claims
-from .data import own_data, saved_mounts
-from .render import backup as _backup
+from .data import own_data
 from .render import files as _files
 from .render import proxy as _proxy
 from .render import units as _units
@@ -203,7 +203,7 @@ def _schedule_errors(service: Service) -> list[str]:
     if text is None:
         return []
     errors = []
-    if not _backup.CALENDAR.fullmatch(text):
+    if not CALENDAR.fullmatch(text):
         errors.append(f'schedule is "{text}": give a calendar event of systemd, such as daily or *-*-* 03:30:00')
     if service.replicas is not None:
         errors.append("schedule and replicas are mutually exclusive: a job runs once at its time, or on each machine")
@@ -238,8 +238,7 @@ def _find_config_errors(service: Service) -> list[str]:
     if (name := spec.config.container_name) and not CONTAINER.fullmatch(re.sub("%[A-Za-z]", "x", name)):
         errors.append(f'its container name is {json.dumps(name)}: use letters, digits, ".", "_" and "-"')
     # these stand in the record of each unit
-    mounts = saved_mounts(service) if service.backup else ()
-    texts = [*spec.cluster_files, *(f"{one.source}/{one.subfolder}".rstrip("/") + f":{one.target}" for one in mounts)]
+    texts = [*spec.cluster_files]
     held = compute_claims(service)
     texts += [held.container, held.image, *held.volumes, *held.read_volumes, *held.volumes_from]
     errors += [
@@ -249,7 +248,7 @@ def _find_config_errors(service: Service) -> list[str]:
     ]
     if (size := len(spec.to_json())) > FILE_MAX // 2:
         errors.append(f"its command and settings have {size} bytes, and {FILE_MAX // 2} are allowed: use files")
-    return errors + find_container_name_errors(service) + _backup.errors(service)
+    return errors + find_container_name_errors(service)
 
 
 def errors_of(service: Service) -> list[str]:
@@ -319,7 +318,7 @@ def validate(deployment: Deployment, now: float) -> list[str]:
         errors += [f"proxy {proxy.name}: {error}" for error in own]
     readable = list(filter(_has_config, services))
     errors += network.errors(readable) + namespaces.errors(services) + _order.errors(services)
-    errors += standby.errors(deployment) if len(readable) == len(services) else []
+    errors += [*standby.errors(deployment), *backups.find_errors(deployment)] if len(readable) == len(services) else []
     proxy_names = [proxy.name for proxy in proxies]
     errors += [
         f'proxy "{name}" has the name of a service or of another proxy: give it another one'
@@ -372,7 +371,7 @@ def _file_clashes(services: t.Sequence[Service], group: str) -> list[str]:
 
 
 def _clashes(deployment: Deployment) -> list[str]:
-    """Units that two descriptions want, such as the backup of one service and a service of that very name.
+    """Units that two descriptions want, such as one of a proxy and a service of that very name.
 
     And containers: that of a service without replicas may be called like a replica of another one.
     """

@@ -19,7 +19,7 @@ from ..common.network import allowed_values
 from ..common.releases import ClusterState
 from ..common.unit.name import expand
 from ..common.unit.records import BUILT
-from ..common.volumes import Home, Volume, VolumeIndex, is_folder, overlaps
+from ..common.volumes import Home, Volume, VolumeIndex, advise_on_loss, is_folder, overlaps
 from ..spec.deployment import Deployment
 from ..spec.service import Service
 from . import data, project_files
@@ -168,8 +168,12 @@ class VolumePlanner:
         if moving := [one.name for one in home.volumes if one.target]:
             self._plan.errors.append(f"{moving[0]} is moving to another machine: deploy when it has arrived")
         elif machine is None and not is_there:
-            hint = f"bring that machine back, or give its data up with 'flotilla volume rm {name}'"
+            hint = f"switch it on, or {advise_on_loss(name, self._deployment.name)}"
             self._plan.errors.append(f"{said} is not present: {hint}")
+        elif missing := [one.name for one in home.volumes if one.missing and not is_there]:
+            self._plan.errors.append(
+                f"{said} has lost {missing[0]}: {advise_on_loss(missing[0], self._deployment.name)}"
+            )
         elif machine and machine.draining and not is_there:
             self._plan.errors.append(f"{said} is being drained: end that, or run 'flotilla volume move {name}'")
         elif lacking:
@@ -186,7 +190,7 @@ class VolumePlanner:
 
     def _warn_of_unused(self, new: Collection[str]) -> None:
         """Name the data that an application has left by ``down``: no record says where they were mounted."""
-        ours = (one for one in self._state.volumes if one.application == self._deployment.name and not one.kept_until)
+        ours = (one for one in self._state.volumes if one.application == self._deployment.name and not one.copy_of)
         unused = sorted({one.name for one in ours if one.used and not self._is_needed(one.name)})
         if new and unused and not self._state.own_units:
             self._plan.warnings.append(

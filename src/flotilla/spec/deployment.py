@@ -14,8 +14,10 @@ from typing import TypeVar
 
 from ..client.errors import VersionError
 from ..common import codec, protocol
+from ..common.unit.records import FILES
 from . import keys
 from .project_files import Entry
+from .protection import BackupSettings, VerifySettings
 from .proxy import Proxy
 from .service import Service
 
@@ -70,6 +72,7 @@ class Deployment:
     :ivar external_volumes: names of volumes that somebody else has made, and that are never removed
     :ivar uncopied: for each volume that stands for a folder with files which cannot be brought to it, the error
     :ivar trees: the contents of its services' ``project_files``, by name
+    :ivar backup_file: the path of the cluster's file with the repository and its password; the planner adds it
     """
 
     name: str
@@ -79,6 +82,14 @@ class Deployment:
     external_volumes: Sequence[str] = ()
     uncopied: Mapping[str, str] = field(default_factory=dict)
     trees: Mapping[str, Sequence[Entry]] = field(default_factory=dict, repr=False)
+    backup: BackupSettings | None = None
+    verify: VerifySettings | None = None
+    backup_file: str = ""
+
+    @property
+    def backup_settings(self) -> str:
+        """The name of ``backup_file`` in the cluster."""
+        return self.backup_file.removeprefix(f"{FILES}/")
 
     def service(self, name: str) -> Service | None:
         return next((service for service in self.services if service.name == name), None)
@@ -93,15 +104,7 @@ class Deployment:
 
         It still has commands and variables, as units do. The API shows it to operators, and not to viewers.
         """
-        services = [
-            replace(
-                one,
-                files=(),
-                secret_environment={},
-                backup=one.backup and replace(one.backup, target="", password="", environment={}, before=""),
-            )
-            for one in self.services
-        ]
+        services = [replace(one, files=(), secret_environment={}) for one in self.services]
         proxies = [
             replace(
                 one,
@@ -112,7 +115,8 @@ class Deployment:
             )
             for one in self.proxies
         ]
-        record = codec.encode(replace(self, services=services, proxies=proxies, builds=(), trees={}))
+        backup = self.backup and replace(self.backup, target="", password="", environment={})
+        record = codec.encode(replace(self, services=services, proxies=proxies, builds=(), trees={}, backup=backup))
         return json.dumps({key: value for key, value in record.items() if key != "uncopied"}, sort_keys=True)
 
     @classmethod

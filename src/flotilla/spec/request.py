@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from ..common import codec
-from ..common.releases import ImagePin
+from ..common.releases import Clone, ImagePin
 from .deployment import Deployment
 
 #: Bytes of a request as JSON, with the contents of all files.
@@ -41,12 +41,14 @@ class Deploy:
     :ivar images: what the name of each image stands for
     :ivar probe_image: an image with ``nc`` that machines have, to test their firewalls with
     :ivar taken_over_on: the id of the machine on which the client has carried out the plan's takeover, or ""
+    :ivar clone: what the application is a clone of; one that is a clone stays so without this
     """
 
     deployment: Deployment
     images: tuple[ImagePin, ...] = ()
     probe_image: str = ""
     taken_over_on: str = ""
+    clone: Clone | None = None
 
 
 @dataclass(frozen=True)

@@ -37,60 +37,6 @@ class File:
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
-class Backup:
-    """The backup of a service's volumes."""
-
-    target: str = key(
-        "Folder for repositories, in any form that restic supports, such as V(s3:https://HOST/BUCKET/shop),"
-        " V(sftp:USER@HOST:/srv/backups) or V(rest:https://HOST/shop). A path has to be the same storage on all"
-        " machines.",
-        guard=True,
-    )
-    password: str = key(
-        "Password of the repositories. Keep it elsewhere, too; without it nobody can read them.",
-        secret=True,
-        guard=True,
-    )
-    environment: Mapping[str, object] = key(
-        "What restic needs to reach them, such as C(AWS_ACCESS_KEY_ID). It is kept like C(files).",
-        default_factory=dict,
-        secret=True,
-    )
-    times: str = key(
-        "A systemd calendar event, such as V(hourly) or V(*-*-* 03:30:00). Another backup is made a minute after a"
-        " replica arrives on a machine.",
-        default="",
-        shown_default="daily",
-    )
-    before: str = key(
-        "Shell command to run in the container before each backup, such as a database dump.", default="", guard=True
-    )
-    copies: Mapping[str, object] = key(
-        "Maps volume folders to the folders, in another volume, to which C(before) copies them. The copy is backed"
-        " up instead of the folder. Databases need this, because their files change during a backup.",
-        default_factory=dict,
-        guard=True,
-    )
-    keep: str = key(
-        "How far back it can be restored, such as V(48h), V(30d) or V(8w). Older backups are removed, but for the"
-        " newest of them. V(forever) removes none, as an append-only target requires.",
-        default="14d",
-    )
-    restore: bool = key(
-        "Whether a replica that starts without its data, or with older data, restores the newest backup first. It"
-        " then moves to another machine when its own dies, and loses what was written since that backup.",
-        default=False,
-    )
-
-    @property
-    def keep_seconds(self) -> int | None:
-        """The seconds that ``keep`` stands for; 0 for ever, None if it is invalid."""
-        if match := re.fullmatch(r"([1-9][0-9]{0,3})([hdw])", self.keep):
-            return int(match[1]) * {"h": 3600, "d": 86400, "w": 7 * 86400}[match[2]]
-        return 0 if self.keep == "forever" else None
-
-
-@dataclasses.dataclass(frozen=True, kw_only=True)
 class Health:
     """The health check of a service."""
 
@@ -139,9 +85,8 @@ class Constraints:
     spread_by: str = key("Key of the machines' metadata over whose values replicas are spread.", default="", guard=True)
     max_per_machine: int = key("Maximum number of replicas per machine.", default=0)
     sticky: bool | None = key(
-        "Whether a replica waits for its machine instead of moving. That is the default for one with volumes, unless"
-        " its C(backup) has C(restore). With V(false) it starts elsewhere without its data when its machine is lost or"
-        " drained.",
+        "Whether a replica waits for its machine instead of moving. That is the default for one with volumes. With"
+        " V(false) it starts elsewhere without its data when its machine is lost or drained.",
         default=None,
     )
     single: bool = key(
@@ -254,10 +199,11 @@ class Service:
         default=(),
         guard=True,
     )
-    backup: Backup | None = key(
-        "Where, when and how its volumes are backed up with restic. Each replica has a repository of its own below"
-        " C(target), which is created if missing.",
-        default=None,
+    dump: object = key(
+        "How backups read its database while it runs. V(postgres) takes a base backup of PostgreSQL. Otherwise it maps"
+        " a folder to a shell command in the container that prints a tar archive, which is saved in place of the"
+        " folder's files.",
+        default="",
         guard=True,
     )
     standby: str = key(
@@ -371,8 +317,6 @@ class Service:
     """By the numbers of replicas, the host names that they had when they were taken over from docker compose."""
     affinity: str = ""
     """Units with the same word prefer one machine."""
-    backup_file: str = ""
-    """The path at which machines have the settings of its backup."""
     data: Sequence[str] = ()
     """The volumes and folders that decide its machine: its own, and those of the services that it has to be beside."""
     unwritten_volumes: Sequence[str] = ()
@@ -454,6 +398,4 @@ class Service:
         """Whether a replica waits for its machine."""
         if self.data:
             return not self.may_leave_data
-        if self.constraints.sticky is not None:
-            return self.constraints.sticky
-        return bool(self.backup and not self.backup.restore and not self.is_global)
+        return bool(self.constraints.sticky)

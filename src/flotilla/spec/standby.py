@@ -6,19 +6,17 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 
+from .protection import parse_duration
 from .service import Service
 
 SHORTEST, LONGEST = 10, 86400
-_UNITS = {"s": 1, "m": 60, "h": 3600}
 
 
 def seconds_of(text: str) -> int:
     """Return the seconds of an interval such as 1m; 0 if it is none, or out of range."""
-    match = re.fullmatch(r"([0-9]{1,5})([smh])", text)
-    seconds = int(match[1]) * _UNITS[match[2]] if match else 0
+    seconds = parse_duration(text, "smh") or 0
     return seconds if SHORTEST <= seconds <= LONGEST else 0
 
 

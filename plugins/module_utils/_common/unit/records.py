@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 HAS_RUN = "has run to completion"
 """The reason that fleet gives for a unit which it does not start again."""
 KEPT = "stays on machine "
-"""Beginning of the reason for a replica that should leave its machine, and has data there that are in no backup."""
+"""Beginning of the reason for a replica that should leave its machine, and has data there that have not moved."""
 MOVING = "waits until its volumes have moved"
 """Beginning of the reason for a unit that is stopped for the last copy of its volumes."""
 CANNOT = "cannot "

@@ -148,7 +148,7 @@ class Relocation:
             self._names |= affected(machine, self._keys, units.values(), states)
             here = [state.name for state in states if state.machine_id == machine.id]
             if machine.draining and self._keys is None:
-                # A replica whose final backup has failed has no state for a moment, before it is started here again.
+                # A replica whose move has failed has no state for a moment, before it is started here again.
                 reasons = (f"leaves machine {machine.id}", f"waits until machine {machine.id}", KEPT + machine.id)
                 left[machine.id] = sorted({*here, *(name for name in units if units[name].reason.startswith(reasons))})
             for name in units.keys() - here:

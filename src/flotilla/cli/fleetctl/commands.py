@@ -375,12 +375,6 @@ COMMANDS = {
     ),
     "verify": Command(".change:verify", "", "UNIT", _SSH),
     "version": Command("", "print the version", example="fleetctl version"),
-    "volumes": Command(
-        "...node.volumes:manage_backups",
-        "list or prune a replica's backups on its machine; release its unsaved data, or forget its lost backups",
-        "list|prune|release|forget UNIT",
-        example="fleetctl volumes list db@1.service",
-    ),
     "web": Command(
         ".web:web",
         "show the cluster as a page in this computer's browser, live",

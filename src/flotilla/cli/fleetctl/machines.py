@@ -248,8 +248,6 @@ class _Moves:
             if time.monotonic() - self._begun < _STAYS:
                 return Progress(WAITING, f"it is on {legend} still")
             why = "by now it would not be better off elsewhere"
-            if unit.moved and (error := self._session.client.backup(name).get("error")):
-                why = f"its final backup failed: {error}"
             return Progress(FAILED, f"Unit {name} stayed on {legend}: {why}")
         step = progress(Goal(name, "launched" if unit is None else unit.desired_state), unit, states)
         if step.kind == ENDED:  # it has arrived

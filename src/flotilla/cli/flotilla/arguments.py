@@ -111,6 +111,21 @@ def _add_up(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--allow-downtime", action="store_true", help="succeed although a replica still waits for its machine"
     )
+    clone = parser.add_argument_group("clones")
+    clone.add_argument(
+        "--clone", metavar="APPLICATION", help="start with a copy of that one's data, and share nothing with it"
+    )
+    clone.add_argument(
+        "--for", dest="lifetime", metavar="DURATION", help="remove it that long after its last release, such as 3d"
+    )
+    clone.add_argument("--host", default="", metavar="NAME", help="the host name at which it answers")
+    clone.add_argument(
+        "--allow",
+        action="append",
+        default=[],
+        metavar="WHAT",
+        help="internet, devices, socket, host-network, a path, or the name of a volume, network or service",
+    )
 
 
 def _add_command(parser: argparse.ArgumentParser) -> None:
@@ -141,11 +156,11 @@ def _add_volume(parent: argparse.ArgumentParser) -> None:
         own.set_defaults(target=f"{module}:{name}_command")
         if name != "ls":
             own.add_argument("--machine", default="", help="its machine, if several have a volume of that name")
-        if name in ("rm", "restore"):
+        if name in ("rm", "cp"):
             own.add_argument("-y", "--yes", action="store_true", help="do not ask")
         return own
 
-    _add_format(verb("ls", "list volumes, with what would be lost with their machines", "ls"))
+    _add_format(verb("ls", "list all data and copies, with what would be lost with their machines", "ls"))
     verb("inspect", "print what is known of volumes, as JSON", "inspect shop_data").add_argument(
         "names", nargs="+", metavar="VOLUME"
     )
@@ -154,23 +169,37 @@ def _add_volume(parent: argparse.ArgumentParser) -> None:
     move.add_argument("to", nargs="?", default="", metavar="MACHINE", help="default: the one with the fewest units")
     move.add_argument("--dry-run", action="store_true", help="show what would move and stop, and change nothing")
     move.add_argument("--cancel", action="store_true", help="end its move; it stays where it is")
-    cp = verb("cp", "copy a folder into a new volume, or a volume out, over ssh", "cp ./data shop_data:", "volume_copy")
+    cp = verb("cp", "copy a folder or volume into a volume, or one out", "cp ./data shop_data:", "volume_copy")
     cp.add_argument("source", metavar="SOURCE", help="a folder, or VOLUME: with a colon")
-    cp.add_argument("destination", metavar="DESTINATION", help="the same; it must be empty")
+    cp.add_argument("destination", metavar="DESTINATION", help="a new folder, or VOLUME:, whose data are set aside")
     verb("rm", "remove volumes with their data, after asking", "rm shop_data").add_argument(
         "names", nargs="+", metavar="VOLUME"
     )
-    restore = verb(
-        "restore",
-        "restore a volume from its backups or standby copy, on another machine if its own is lost",
-        "restore shop_data --time=2026-12-20T10:00",
-        "volume_restore",
+
+
+def _add_backup(parser: argparse.ArgumentParser) -> None:
+    verbs = parser.add_subparsers(title="commands", metavar="[COMMAND]", dest="backup_verb")
+    ls = verbs.add_parser("ls", help="list the backups that its repository has", parents=[_make_common()])
+    ls.set_defaults(target="backups:ls_command")
+    _add_format(ls)
+
+
+def _add_restore(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("volumes", nargs="*", metavar="VOLUME", help="default: all that the copy has")
+    parser.add_argument(
+        "--time", default="", help="take the newest backup until then, such as yesterday, 3h or '2026-12-20 10:00'"
     )
-    which = restore.add_mutually_exclusive_group(required=True)
-    which.add_argument("name", nargs="?", metavar="VOLUME")
-    which.add_argument("--lost", action="store_true", help="all volumes in use whose machine is away, or has lost them")
-    restore.add_argument("--standby", action="store_true", help="start from its standby copy, however old that is")
-    restore.add_argument("--time", default="", help="take the newest backup until then (default: the newest)")
+    parser.add_argument(
+        "--from",
+        dest="source",
+        default="",
+        metavar="COPY",
+        help="backup, standby, or a name from 'volume ls' (default: backup; standby if data are lost and it is newer)",
+    )
+    parser.add_argument("--machine", default="", help="that of COPY, or the one for data whose own machine is away")
+    parser.add_argument("--lost", action="store_true", help="all applications that have lost data or their machine")
+    parser.add_argument("--dry-run", action="store_true", help="show what would be replaced, and change nothing")
+    parser.add_argument("-y", "--yes", action="store_true", help="do not ask")
 
 
 def parser() -> Parser:
@@ -227,7 +256,20 @@ def parser() -> Parser:
         "name", nargs="?", metavar="NAME", help="only this one; the exit status tells whether it answers"
     )
     _add_format(network)
-    _add_volume(verb("volume", "volumes", "list, move, copy, remove and restore volumes", "volume ls"))
+    _add_volume(verb("volume", "volumes", "list, move, copy and remove volumes", "volume ls"))
+    _add_backup(verb("backup", "backups", "back up all data of the application now, or list its backups", "backup ls"))
+    _add_restore(
+        verb(
+            "restore",
+            "backups",
+            "give the application the data of a copy, and set its own aside",
+            "restore --time yesterday",
+        )
+    )
+    verify = verb(
+        "verify", "backups", "prove the standby copy and the newest backup by starting a clone of each", "verify backup"
+    )
+    verify.add_argument("copy", nargs="?", choices=("standby", "backup"), help="default: all that it has")
     logs = verb("logs", "replicas", "print what services have written, in order of time", "logs -f --tail=20 web", True)
     logs.add_argument("-f", "--follow", action="store_true", help="go on printing what is added")
     logs.add_argument("-n", "--tail", default="100", metavar="N", help="lines of each replica, or all (100)")

@@ -46,7 +46,7 @@ def candidates(words: list[str]) -> list[str]:
     verbs = next(action.choices for action in main._actions if isinstance(action, argparse._SubParsersAction))
     verb = next((word for word in before if word in verbs), "")
     own = verbs[verb] if verb else main
-    if verb == "volume":
+    if verb in ("volume", "backup"):
         inner = next(action.choices for action in own._actions if isinstance(action, argparse._SubParsersAction))
         if not (known := [word for word in before if word in inner]) and not last.startswith("-"):
             return [word for word in inner if word.startswith(last)]

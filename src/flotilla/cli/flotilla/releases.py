@@ -16,7 +16,7 @@ from ...client.session import err, local_machine_id, out
 from ...client.ssh import Ssh, as_root
 from ...common.machine_calls import InspectImages, PullImages
 from ...common.machine_requests import MachineRequest
-from ...common.releases import MONITORING, ROLLED_BACK, ClusterMachine
+from ...common.releases import MONITORING, ROLLED_BACK, Clone, ClusterMachine
 from ...deploy import operations
 from ...deploy.application import Application
 from ...deploy.apply import Options, Outcome, apply
@@ -24,6 +24,7 @@ from ...deploy.build import run_build
 from ...deploy.follow import Observer
 from ...deploy.images import found_on, is_pinned
 from ...spec.deployment import Build
+from ...spec.protection import parse_duration
 from ...spec.request import Policy
 from ..fleetctl.table import to_json
 from .context import Context, confirm
@@ -90,6 +91,17 @@ def _build(context: Context, build: Build, machine: ClusterMachine) -> None:
     run_build(build, command)
 
 
+def _read_clone(context: Context) -> Clone | None:
+    given = context.arguments
+    if given.clone is None:
+        if given.lifetime is not None or given.host or given.allow:
+            raise UsageError("--for, --host and --allow are for a clone: add --clone APPLICATION")
+        return None
+    if (seconds := 0 if given.lifetime is None else parse_duration(given.lifetime)) is None:
+        raise UsageError(f"--for is {given.lifetime!r}: give a duration such as 90m, 12h or 3d")
+    return Clone(given.clone, seconds, given.host, tuple(sorted({*given.allow})))
+
+
 def up_command(context: Context) -> int:
     given, default = context.arguments, Policy()
     policy = Policy(
@@ -107,15 +119,18 @@ def up_command(context: Context) -> int:
         rebuild=given.build,
         allow_downtime=given.allow_downtime,
         builder=partial(_build, context),
+        clone=_read_clone(context),
     )
     application = Application(context.sources, context.config)
-    _release(context, lambda observer: apply(application, context.cluster, options, observer))
+    outcome = _release(context, lambda observer: apply(application, context.cluster, options, observer))
+    if note := outcome.describe_clone():
+        err(note)
     return 0
 
 
 def _confirm(context: Context, volumes: dict[str, list[str]]) -> None:
     """List the volumes that would be lost, and ask. Raises CtlError unless the answer is yes."""
-    err("These volumes are removed with all their data:")
+    err("These volumes and copies are removed with all their data; backups stay:")
     for machine, names in volumes.items():
         err(f"  {context.state.machine_name(machine)}: {', '.join(names)}")
     if not context.arguments.dry_run:
@@ -124,14 +139,17 @@ def _confirm(context: Context, volumes: dict[str, list[str]]) -> None:
 
 def down_command(context: Context) -> int:
     state = context.state if context.arguments.volumes else context.cluster.state(context.name)
-    volumes = operations.volumes_of(context.cluster, state) if context.arguments.volumes else {}
+    takes_volumes = context.arguments.volumes or state.application.clone
+    volumes = operations.volumes_of(context.cluster, state) if takes_volumes else {}
     if volumes:
         _confirm(context, volumes)
     _release(context, lambda observer: operations.remove(context.cluster, state, _options(context), observer))
     if context.arguments.dry_run:
         return 0
-    errors = []
-    for machine, name in ((machine, name) for machine, names in volumes.items() for name in names):
+    errors, keys = [], [(machine, name) for machine, names in volumes.items() for name in names]
+    if state.application.clone:  # the cluster has removed them, unless it could not
+        keys = [one.volume.key for one in context.cluster.volume_statuses() if one.volume.key in keys]
+    for machine, name in keys:
         try:
             context.cluster.remove_volume(machine, name)
         except CtlError as error:
@@ -141,7 +159,7 @@ def down_command(context: Context) -> int:
             f"{context.name} is removed, but volumes are left; use 'flotilla volume rm': {'; '.join(errors)}"
         )
     if not context.as_json:
-        kept = "; its volumes stay" if state.release.volumes and not context.arguments.volumes else ""
+        kept = "; its volumes stay" if state.release.volumes and not takes_volumes else ""
         out(
             f"{context.name} is removed{kept}."
             if state.application.releases

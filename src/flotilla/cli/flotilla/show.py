@@ -14,6 +14,7 @@ from ...client.session import out
 from ...common.releases import ReleaseStatus, Replica, StoredUnit
 from ...common.unit.name import is_template
 from ...common.unit.progress import FAILED, LOOPING, REFUSED, STARTING, UP, standing
+from ...common.volumes import time_text
 from ..fleetctl.table import render, to_json
 from .context import Context, short_name
 
@@ -53,7 +54,7 @@ def ps_command(context: Context) -> int:
         }
         for unit in state.own_units
         if unit.service in services and not is_template(unit.name)
-        # timers, backups and proxies are of interest only when something is wrong with them
+        # timers and proxies are of interest only when something is wrong with them
         if unit.claims.container or not unit.up
         for replica in sorted(unit.replicas, key=lambda one: state.machine_name(one.machine)) or [Replica("")]
     ]
@@ -85,13 +86,19 @@ def ls_command(context: Context) -> int:
             "created": one.latest.created,
             "units_up": one.up,
             "units": one.units,
+            "clone_of": one.clone_of,
+            "expires": one.expires,
         }
         for one in summaries
     ]
     rows = [
         [one.name, f"{one.up}/{one.units}", one.latest.number, one.latest.state, _when(one.latest)] for one in summaries
     ]
-    print_records(context, records, [["NAME", "UNITS UP", "RELEASE", "STATE", "CREATED"], *rows])
+    rows.insert(0, ["NAME", "UNITS UP", "RELEASE", "STATE", "CREATED"])
+    if any(one.clone_of for one in summaries):
+        clones = (one.clone_of + f", until {time_text(one.expires)}" * bool(one.expires) for one in summaries)
+        rows = [[*row, cell] for row, cell in zip(rows, ["CLONE OF", *clones], strict=True)]
+    print_records(context, records, rows)
     return 0
 
 

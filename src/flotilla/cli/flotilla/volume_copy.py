@@ -2,9 +2,10 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""``flotilla volume cp``: a folder of this computer into a new volume, a volume into a folder, or one into another.
+"""``flotilla volume cp``: a folder of this computer into a volume, a volume into a folder, or one into another.
 
-A folder travels as a tar archive over ssh. It becomes the volume only once both ends have succeeded.
+A folder travels as a tar archive over ssh. It becomes the volume only once both ends have succeeded. The cluster
+fills a volume as it restores one: its services stop for the exchange, and what it has had is set aside.
 """
 
 from __future__ import annotations
@@ -16,17 +17,20 @@ import subprocess
 import sys
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from ...client.errors import CtlError, UsageError
 from ...client.session import err, local_machine_id, out
 from ...client.ssh import Ssh, as_root, no_program
 from ...common.layout import USR
-from ...common.machine_requests import COPY, DISCARD, INSPECT, INSTALL, VolumeTask
+from ...common.machine_requests import DISCARD, INSPECT, VolumeTask
+from ...common.protection import RESTORE, UPLOAD, VOLUME, OperationRequest, RestorePlan
 from ...common.volume_moves import matching
-from ...common.volumes import VOLUME_NAME, Volume, size_text
-from .context import Context
-from .volumes import chosen, do
+from ...common.volumes import STANDBY, VOLUME_NAME, Volume, VolumeStatus, is_folder, size_text
+from .backups import make_request, run_operation
+from .context import Context, confirm
+from .volumes import chosen, do, take_inventory
 
 _BAR = 30  # characters
 
@@ -64,8 +68,8 @@ def pipe(sender: Sequence[str], receiver: Sequence[str], total: int) -> None:
         raise CtlError("The copy has failed, for the reason above.")
 
 
-def _archive(context: Context, machine: str, direction: str, name: str) -> list[str]:
-    words = as_root([USR.node, "volume-archive", direction, name])
+def _archive(context: Context, machine: str, *arguments: str) -> list[str]:
+    words = as_root([USR.node, "volume-archive", *arguments])
     if machine == local_machine_id():
         return words
     address = context.session.machine(machine).primary_ip
@@ -79,83 +83,79 @@ def _tar(folder: Path, *words: str) -> list[str]:
     return ["tar", "--file=-", f"--directory={folder}", "--numeric-owner", *more, *words]
 
 
-def _new_volume(context: Context, name: str, machine: str) -> Volume:
-    """Return the record that a copy to this name fills: one that exists, or one for a machine, by its id, or any."""
-    if not VOLUME_NAME.fullmatch(name):
-        raise UsageError(f"{name!r} is neither the name of a volume nor an absolute path")
-    known = matching(context.cluster.volume_statuses(), name, "")
-    if elsewhere := [one.host for one in known if not one.volume.machine.startswith(machine)]:
-        raise CtlError(f"{name} is on {elsewhere[0]} already: remove it first with 'flotilla volume rm {name}'")
-    if known:
-        status = chosen(context, name, machine)
-        if status.volume.target:
-            raise CtlError(f"{name} is moving: wait for that")
-        return status.volume
-    usable = [one.id for one in context.session.machines().values() if not one.draining]
-    if not (machine or usable):
-        raise CtlError("all machines are drained: choose one with --machine")
-    return Volume(name, machine or min(usable))
+def _plan_copy(context: Context, request: OperationRequest) -> RestorePlan:
+    """Return what a copy to a volume does, after asking if that has data. Raises CtlError."""
+    plan = context.cluster.begin_operation(replace(request, dry_run=True)).plan
+    if plan.volumes[0].replaces:
+        err("\n".join(plan.lines))
+        confirm(context, "Copy?")
+    return plan
 
 
-def _fill(context: Context, volume: Volume, task: VolumeTask) -> None:
-    (report,) = do(context, volume.machine, task)
-    context.cluster.record_volume(Volume(volume.name, volume.machine, used=True, size=report.size))
-    out(f"{volume.name} on {context.session.short_name(volume.machine)} has {size_text(report.size)}.")
-
-
-def _copy_in(context: Context, folder: Path, name: str, machine: str) -> None:
+def _copy_in(context: Context, folder: Path, request: OperationRequest) -> None:
     if not folder.is_dir():
         raise CtlError(f"{folder} is no folder: give one, or end the name of a volume with a colon")
-    volume = _new_volume(context, name, machine)
+    (machine,), name = _plan_copy(context, request).machines, request.destination
     total = sum(os.lstat(os.path.join(top, file)).st_size for top, _folders, files in os.walk(folder) for file in files)
     try:
-        pipe(_tar(folder, "--create", "."), _archive(context, volume.machine, "import", name), total)
+        pipe(_tar(folder, "--create", "."), _archive(context, machine, "import", name), total)
     except (CtlError, KeyboardInterrupt):
         # at worst the next copy removes what is left
         with contextlib.suppress(CtlError):
-            do(context, volume.machine, VolumeTask(DISCARD, name))
+            do(context, machine, VolumeTask(DISCARD, name))
         raise
-    _fill(context, volume, VolumeTask(INSTALL, name, volume.generation))
+    run_operation(context, replace(request, machine=machine))
 
 
-def _source(context: Context, name: str, machine: str) -> tuple[str, str]:
-    """Return machine and name of what is copied. On a machine that is given, the cluster need not know it."""
-    if machine and not matching(context.cluster.volume_statuses(), name, machine, context.given_name):
-        return machine, name
-    return chosen(context, name, machine).volume.key
-
-
-def _copy_out(context: Context, name: str, folder: Path, machine: str) -> None:
-    machine, name = _source(context, name, machine)
+def _copy_out(context: Context, source: VolumeStatus, folder: Path) -> None:
+    volume = source.volume
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
         raise CtlError(f"{folder} is not empty, and nothing is copied over files: give a new folder")
-    (report,) = do(context, machine, VolumeTask(INSPECT, name))
-    if not report.exists:
-        raise CtlError(f"{name} does not exist on {context.session.short_name(machine)}")
-    if report.writers:
-        err(
-            f"warning: {', '.join(report.writers)} writes to {name}, so the copy of a database may be unusable: stop it"
-        )
+    if not source.present:
+        raise CtlError(f"{volume.name} is on {source.host}, which is not present: bring that machine back")
+    words, size = ["export-standby", volume.copy_of, volume.application], volume.size
+    if source.kind != STANDBY:
+        (report,) = do(context, volume.machine, VolumeTask(INSPECT, volume.name))
+        words, size = ["export", volume.name], report.size
+        if not report.exists:
+            raise CtlError(f"{volume.name} does not exist on {context.session.short_name(volume.machine)}")
+        if writers := ", ".join(report.writers):
+            err(f"warning: {writers} writes to {volume.name}, so the copy of a database may be unusable: stop it")
     folder.mkdir(parents=True, exist_ok=True)
-    pipe(_archive(context, machine, "export", name), _tar(folder, "--extract", "--preserve-permissions"), report.size)
-    out(f"{folder} has the files of {name}.")
+    pipe(_archive(context, volume.machine, *words), _tar(folder, "--extract", "--preserve-permissions"), size)
+    out(f"{folder} has the files of {volume.name}.")
+
+
+def _copy(context: Context, source: str, target: str, machine: str) -> None:
+    statuses = take_inventory(context)
+    known = matching(statuses, target[:-1], "", context.given_name)
+    destination = known[0].volume.name if known else target[:-1].rstrip("/")
+    request = replace(make_request("", RESTORE), origin=UPLOAD, destination=destination, machine=machine)
+    if not source.endswith(":"):
+        _copy_in(context, Path(source), request)
+        return
+    # the cluster need not know a folder of a machine that is given
+    name = source[:-1].rstrip("/")
+    found = (
+        VolumeStatus(Volume(name, machine)) if machine and is_folder(name) else chosen(context, statuses, name, machine)
+    )
+    if target.endswith(":"):
+        request = replace(request, origin=VOLUME, source=found.volume.name, machine=found.volume.machine)
+        run_operation(context, request.pin(_plan_copy(context, request)))
+    else:
+        _copy_out(context, found, Path(target))
 
 
 def cp_command(context: Context) -> int:
     given = context.arguments
-    source, target = given.source, given.destination
-    if not (source.endswith(":") or target.endswith(":")):
+    if not (names := [word[:-1].rstrip("/") for word in (given.source, given.destination) if word.endswith(":")]):
         raise UsageError("end the name of a volume with a colon, as in: flotilla volume cp ./pgdata shop_pgdata:")
-    machine = context.session.machine(given.machine).id if given.machine else ""
+    if invalid := [name for name in names if not VOLUME_NAME.fullmatch(name)]:
+        raise UsageError(f"{invalid[0]!r} is neither the name of a volume nor an absolute path")
     try:
-        if not source.endswith(":"):
-            _copy_in(context, Path(source), target[:-1], machine)
-        elif not target.endswith(":"):
-            _copy_out(context, source[:-1], Path(target), machine)
-        else:
-            machine, name = _source(context, source[:-1], machine)
-            volume = _new_volume(context, target[:-1], machine)
-            _fill(context, volume, VolumeTask(COPY, volume.name, volume.generation, source=name))
+        _copy(
+            context, given.source, given.destination, context.session.machine(given.machine).id if given.machine else ""
+        )
     except OSError as error:
         raise CtlError(f"cannot copy: {error}") from None
     return 0

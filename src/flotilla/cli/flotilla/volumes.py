@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""``flotilla volume``: ls, inspect, move and rm. ``cp`` is in volume_copy.py, ``restore`` in volume_restore.py."""
+"""``flotilla volume``: ls, inspect, move and rm. ``cp`` is in volume_copy.py."""
 
 from __future__ import annotations
 
@@ -10,16 +10,28 @@ import sys
 import time
 from collections.abc import Sequence
 from contextlib import closing
-from dataclasses import replace
 
 from ...client import wait
 from ...client.errors import CtlError
 from ...client.session import err, out, tell
 from ...common.machine_calls import RunVolumeTasks
-from ...common.machine_requests import INSPECT, MachineRequest, VolumeReport, VolumeTask
+from ...common.machine_requests import MachineRequest, VolumeReport, VolumeTask
 from ...common.unit.progress import Goal
-from ...common.volume_moves import MoveFailedError, choose, describe, follow
-from ...common.volumes import MovePlan, MoveRequest, StandbyStatus, VolumeStatus, is_folder, size_text, time_text
+from ...common.volume_moves import MoveFailedError, choose, describe, follow, list_problems
+from ...common.volumes import (
+    BACKUP,
+    GLOBAL,
+    RECORDED,
+    STANDBY,
+    UNMANAGED,
+    MovePlan,
+    MoveRequest,
+    StandbyStatus,
+    VolumeStatus,
+    is_folder,
+    size_text,
+    time_text,
+)
 from ...deploy.follow import await_network
 from ..fleetctl import change
 from ..fleetctl.commands import COMMANDS
@@ -28,13 +40,11 @@ from .context import Context, confirm
 from .replicas import quietly
 from .show import print_records
 
-GONE = "it is gone from its machine"
 
-
-def chosen(context: Context, name: str, machine: str) -> VolumeStatus:
+def chosen(context: Context, statuses: Sequence[VolumeStatus], name: str, machine: str) -> VolumeStatus:
     """Return the volume that a name means, on the machine with this name or id if one is given. Raises CtlError."""
     try:
-        return choose(context.cluster.volume_statuses(), name, machine, context.given_name)
+        return choose(statuses, name, machine, context.given_name)
     except LookupError as error:
         raise CtlError(str(error)) from None
 
@@ -47,72 +57,67 @@ def do(context: Context, machine: str, *tasks: VolumeTask) -> Sequence[VolumeRep
     return reports[0].get(RunVolumeTasks)
 
 
-def measured(context: Context, statuses: Sequence[VolumeStatus]) -> list[VolumeStatus]:
-    """Return the volumes with their sizes of now, where their machines answer; else with the recorded ones."""
-    tasks: dict[str, list[VolumeTask]] = {}
-    for one in statuses:
-        if one.present:
-            tasks.setdefault(one.volume.machine, []).append(VolumeTask(INSPECT, one.volume.name))
-    requests = (MachineRequest.of(RunVolumeTasks(tuple(some)), machines=[machine]) for machine, some in tasks.items())
-    found = {
-        (report.machine, one.name): one
-        for report in context.cluster.ask(*requests)
-        for one in report.get(RunVolumeTasks)
-    }
-    found_now = []
-    for status in statuses:
-        report, volume = found.get(status.volume.key), status.volume
-        if report and volume.used and not report.exists:
-            volume = replace(volume, error=GONE)
-        found_now.append(
-            replace(status, volume=replace(volume, size=report.size) if report and report.size else volume)
-        )
-    return found_now
+def take_inventory(context: Context) -> Sequence[VolumeStatus]:
+    """Return all data as the machines have them now; of one that does not answer, as it last reported them."""
+    listing = context.cluster.take_inventory()
+    for failure in listing.failures:
+        err(f"warning: a machine has not said what it has now: {failure}")
+    return listing.volumes
 
 
-def _state(context: Context, status: VolumeStatus) -> str:
+def _choose_all(context: Context) -> list[VolumeStatus]:
+    statuses, given = take_inventory(context), context.arguments
+    return [chosen(context, statuses, name, given.machine) for name in given.names]
+
+
+def _describe_state(context: Context, status: VolumeStatus) -> str:
     volume = status.volume
-    if not status.present:
-        return "machine away"
+    if status.is_lost:
+        return "lost" if status.present else "machine away"
     if volume.target:
         return f"moving to {context.session.short_name(volume.target)}"
     if volume.kept_until:
         return f"old copy, kept until {time_text(volume.kept_until)}"
-    return "in use" if status.units else "unused"
+    if status.kind == STANDBY and status.standby:
+        return f"copy of {time_text(status.standby.time)}"
+    if status.units:
+        return "in use, global" if status.kind == GLOBAL else "in use"
+    return "set aside" if volume.copy_of else "unmanaged" if status.kind == UNMANAGED else "unused"
+
+
+def _describe_verifications(status: VolumeStatus) -> str:
+    """Return when each copy of a volume was last verified."""
+    having = {STANDBY: status.standby and status.standby.host, BACKUP: status.backup}
+    results = {kind: "never" for kind in having if having[kind]}
+    results |= {kind: "failed" if one.error else time_text(one.time)[:16] for kind, one in status.verified.items()}
+    return ", ".join(f"{kind} {results[kind]}" for kind in having if kind in results)
 
 
 def ls_command(context: Context) -> int:
-    name = context.given_name
-    statuses = measured(
-        context, [one for one in context.cluster.volume_statuses() if name in ("", one.volume.application)]
-    )
+    statuses = take_inventory(context)
+    # a volume of the same name on another machine concerns the application too
+    names = {one.volume.name for one in statuses if context.given_name in ("", one.volume.application)}
+    statuses = [one for one in statuses if one.volume.name in names]
     rows = [
         [
-            one.volume.name,
-            one.volume.application,
-            one.host,
-            size_text(one.volume.size),
-            _state(context, one),
-            one.at_risk,
+            *(one.volume.name, one.volume.application, one.host, size_text(one.volume.size)),
+            *(_describe_state(context, one), one.at_risk, _describe_verifications(one)),
         ]
         for one in statuses
     ]
-    headings = ["NAME", "APPLICATION", "MACHINE", "SIZE", "STATE", "LOST WITH ITS MACHINE"]
+    headings = ["NAME", "APPLICATION", "MACHINE", "SIZE", "STATE", "LOST WITH ITS MACHINE", "VERIFIED"]
     print_records(context, [describe(one) for one in statuses], [headings, *rows])
-    for one in statuses:
-        standby = one.standby or StandbyStatus()
-        late = "its standby copy is too old for a failover" * standby.late
-        for text in (
-            filter(None, (one.volume.error, standby.error, late, one.volume.loss)) if not context.as_json else ()
-        ):
-            err(f"{one.volume.name} on {one.host}: {text}")
+    notes: dict[tuple[str, str], list[str]] = {}
+    for one in () if context.as_json else statuses:
+        for text in filter(None, (*list_problems(one), one.volume.loss)):
+            notes.setdefault((one.host, text), []).append(one.volume.name)
+    for (host, text), concerned in notes.items():
+        err(f"{', '.join(concerned)} on {host}: {text}")
     return 0
 
 
 def inspect_command(context: Context) -> int:
-    given = context.arguments
-    statuses = measured(context, [chosen(context, name, given.machine) for name in given.names])
-    sys.stdout.write(to_json([describe(one) for one in statuses]))
+    sys.stdout.write(to_json([describe(one) for one in _choose_all(context)]))
     return 0
 
 
@@ -138,8 +143,10 @@ def await_units(context: Context, names: Sequence[str]) -> int:
 
 def move_command(context: Context) -> int:
     given = context.arguments
-    (status,) = measured(context, [chosen(context, given.name, given.machine)])
+    status = chosen(context, context.cluster.volume_statuses(), given.name, given.machine)
     name, source = status.volume.name, status.volume.machine
+    if status.kind != RECORDED:
+        raise CtlError(f"{name} is no volume by which services are placed, and does not move: use 'flotilla volume cp'")
     if given.cancel:
         context.cluster.cancel_move(source, name)
         out(f"{name} stays on {status.host}." if status.volume.target else f"{name} is not moving.")
@@ -148,13 +155,9 @@ def move_command(context: Context) -> int:
     if target == source and not status.volume.target:
         out(f"{name} is on {status.host} already.")
         return 0
+    context.cluster.take_inventory(source)  # for the sizes
     plan = context.cluster.move_volume(MoveRequest(name, source, target, given.dry_run))
-    together = [
-        one for one in context.cluster.volume_statuses() if one.volume.key in {other.key for other in plan.volumes}
-    ]
-    sizes = {one.volume.key: one.volume.size for one in measured(context, together)} if together[1:] else {}
-    sizes[status.volume.key] = status.volume.size
-    _tell_plan(replace(plan, volumes=tuple(replace(v, size=sizes.get(v.key, v.size)) for v in plan.volumes)), status)
+    _tell_plan(plan, status)
     if given.dry_run:
         out("Dry run: nothing was changed.")
         return 0
@@ -190,23 +193,29 @@ def _follow_move(context: Context, plan: MovePlan, status: VolumeStatus) -> int:
     return 0
 
 
-def _loss(status: VolumeStatus) -> str:
-    """Return what the removal of a volume loses."""
-    volume, said = status.volume, f"{status.volume.name} on {status.host} ({size_text(status.volume.size)})"
-    anew = f"; {', '.join(status.units)} will start without them" if status.units else ""
-    if status.standby and status.standby.host:
-        anew += f"; its standby copy goes too, which 'flotilla volume restore --standby {volume.name}' would start from"
-    if not status.present or is_folder(volume.name):
-        return f"{said}: the cluster forgets its data, which stay on that machine's disk{anew}"
-    backup = f"a backup of {status.backup[:10]} stays" if status.backup else "the cluster knows of no backup"
-    return f"{said}: its data are deleted, and {backup}{anew}"
+def _describe_loss(status: VolumeStatus) -> str:
+    """Return what the removal of a row of ``volume ls`` loses."""
+    volume, standby = status.volume, status.standby or StandbyStatus()
+    said = f"{volume.name} on {status.host} ({size_text(volume.size)})"
+    if status.kind == STANDBY:
+        return f"{said}: the standby copy of {time_text(standby.time)} is deleted"
+    if not status.present or (is_folder(volume.name) and not volume.copy_of):
+        parts = ["its data stay on that machine's disk, and no service waits for them"]
+    else:
+        parts = ["what is left of it is deleted" if volume.missing else "its data are deleted"]
+    if standby.host:
+        parts.append(f"its standby copy on {standby.host} {'is kept' if status.is_lost else 'goes too'}")
+    parts.append(
+        f"the backup of {time_text(status.backup)} stays" if status.backup else "the cluster knows of no backup"
+    )
+    parts += [f"{', '.join(status.units)} will start without them"] if status.units else []
+    return f"{said}: {'; '.join(parts)}"
 
 
 def rm_command(context: Context) -> int:
-    given = context.arguments
-    statuses = measured(context, [chosen(context, name, given.machine) for name in given.names])
+    statuses = _choose_all(context)
     for status in statuses:
-        err(_loss(status))
+        err(_describe_loss(status))
     confirm(context, "Remove?")
     for status in statuses:
         context.cluster.remove_volume(*status.volume.key)

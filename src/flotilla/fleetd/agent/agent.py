@@ -20,7 +20,6 @@ from pathlib import Path
 from typing import Any
 
 from ... import etcd as e
-from ...common import backup_links
 from ...common.atomic_file import write_atomic
 from ...common.layout import installed
 from ...common.unit.file import parse_unit, requirements, serialize
@@ -28,7 +27,7 @@ from ...common.unit.name import is_quadlet
 from ...common.unit.quadlet import pod_of
 from ..cluster.files import Cipher, FileError, FileStore
 from ..cluster.keys import Keys
-from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Assignment, Unit, UnitState
+from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Assignment, UnitState
 from ..cluster.presence import Lease
 from ..host import supervisor_client
 from ..host.systemd import ActiveState, Ended, StopCanceledError, Systemd, SystemdError
@@ -91,7 +90,6 @@ class Agent:
         self.stops = Stops(self.local, self.states, self.publisher, self.fence, grace, self.wanted, self._kick)
         self.installer = Installer(systemd)
         self.volumes = VolumeGuard(self.assignments, client, keys, machine_id, units_directory.parent / "volumes")
-        self._backup_links = units_directory.parent / backup_links.FOLDER.name
         self.quadlets = quadlets or Quadlets(units_directory.parent / "services")
         store = FileStore(client, keys, cipher or Cipher())
         self.files = UnitFiles(store, units_directory.parent / "files", units_directory, self._reload_or_restart)
@@ -331,7 +329,6 @@ class Agent:
         path, text = self.units_directory / want.name, serialize(want.options)
         await self.files.provide(want.name, text)
         self.relocation.write(want.name, want.options)
-        backup_links.set_link(self._backup_links, want.name, Unit(want.name, want.options).mark("Backup"))
         write_atomic(path, text)
         enable = any(option.section == "Install" for option in want.options)
         changed = self.quadlets.write(await self.quadlets.make(want)) or {path: True}
@@ -466,7 +463,6 @@ class Agent:
             await supervisor_client.release(name)
         self.relocation.remove(name)
         self.volumes.forget(name)
-        backup_links.set_link(self._backup_links, name, "")
         self.files.release(name)
         self._set_local(name, None)
 

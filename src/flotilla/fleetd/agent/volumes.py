@@ -43,14 +43,12 @@ class VolumeGuard:
     async def check(self, want: Assignment, is_installed: bool) -> None:
         """Raise NotUpError if a volume of the unit is gone, empty or older than its record. Raises EtcdError.
 
-        It is checked before it is installed, too, as timers and other units can start it from then on. But a unit with
-        backups has to be installed to restore them.
+        It is checked before it is installed, too, as timers and other units can start it from then on.
         """
         if is_installed and self._passed[0] is want and time.monotonic() < self._passed[1]:
             return
-        if is_installed or not Unit(want.name, want.options).mark("Backup"):
-            await self._check(want)
-            self._passed = (None, 0.0) if is_installed else (want, time.monotonic() + VALID_SECONDS)
+        await self._check(want)
+        self._passed = (None, 0.0) if is_installed else (want, time.monotonic() + VALID_SECONDS)
 
     async def refusal(self, name: str) -> str:
         """Return why a unit must not be restarted, or "". Without etcd it may, as it would after a crash."""
@@ -76,9 +74,8 @@ class VolumeGuard:
         prefix = self._keys.volume(self._machine_id)
         kvs = (await self._etcd.prefix(prefix)).kvs
         records = (decode_volume(kv.key, self._machine_id, kv.key.removeprefix(prefix), kv.value) for kv in kvs)
-        saves = Unit(want.name, want.options).saves
         tasks = tuple(
-            VolumeTask(CHECK, one.name, one.generation, final=saves(one.name), units=(want.name,))
+            VolumeTask(CHECK, one.name, one.generation, units=(want.name,), record=one.identity)
             for one in records
             if one.used and any(overlaps(one.name, name) for name in names)
         )

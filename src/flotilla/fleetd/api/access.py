@@ -65,7 +65,10 @@ NO_TLS = (
 )
 
 _READS = ("GET", "HEAD", "OPTIONS")
-_OPERATORS_RESOURCES = ("unit", "restart", "files", "plan", "releases", "release", "machine-requests", "volume")
+_OPERATORS_RESOURCES = (
+    *("unit", "restart", "files", "plan", "releases", "release", "machine-requests"),
+    *("volume", "inventory", "operations"),
+)
 """What operators may change: units, applications, their files and volumes. Machines and moves are for admins."""
 
 

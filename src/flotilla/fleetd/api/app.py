@@ -7,7 +7,8 @@ Where it differs from upstream on purpose is listed in ``tests/fleet/test_contra
 ``Unit.reason`` (why a wanted unit is not placed), ``namePrefix`` and ``withReason`` of ``/units``,
 ``GET /fleet/v1/events``, what a machine says of a unit (``/units/NAME/status``, ``journal``, ``restart``),
 ``/machines/ID/drain``, ``usage`` and ``volumes``, ``/rebalance``, ``/announcements``, ``/notices``, ``/files``,
-``/backups``, ``/applications``, ``/images``, ``/machine-requests``, ``/volumes``, ``/volume-moves``,
+``/backups``, ``/inventory``, ``/operations``,
+``/applications``, ``/images``, ``/machine-requests``, ``/volumes``, ``/volume-moves``,
 ``/version``, and roles over TCP. ``GET /records`` is for the page of ``fleetctl web``.
 """
 
@@ -52,7 +53,15 @@ LINE_MAX = 16 * 1024  # bytes of a request line or a header: a name of 256 bytes
 SERVER = f"fleetd/{__version__}"
 _WRITES = (hdrs.METH_PUT, hdrs.METH_DELETE, hdrs.METH_PATCH, hdrs.METH_POST)
 #: Paths whose bodies change with the protocol. All others stay as they are, for clients of any version.
-_BY_PROTOCOL = ("/applications", "/machine-requests", "/volumes", "/volume-moves")
+_BY_PROTOCOL = (
+    "/applications",
+    "/machine-requests",
+    "/volumes",
+    "/volume-moves",
+    "/inventory",
+    "/backups",
+    "/operations",
+)
 _METHODS = (*_WRITES, hdrs.METH_GET, hdrs.METH_HEAD, hdrs.METH_OPTIONS)
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
@@ -162,7 +171,9 @@ def _routes(
         "/volumes": _resource("volume", GET=volumes.list, PUT=volumes.put, DELETE=volumes.delete),
         "/volume-moves": _resource("volume-moves", POST=volumes.post_move, DELETE=volumes.delete_move),
         "/version": _resource("version", GET=_get_version),
-        "/backups": _resource("backups", GET=units.get_backup, PATCH=units.patch_backup),
+        "/backups": _resource("backups", GET=volumes.list_backups),
+        "/inventory": _resource("inventory", POST=volumes.post_inventory),
+        "/operations": _resource("operations", GET=volumes.get_protection, POST=volumes.post_operation),
         "/notices": _resource("notices", GET=units.list_notices),
         "/rebalance": _resource("rebalance", GET=units.rebalance, POST=units.rebalance),
         "/events": _resource("events", GET=streams.get_events),

@@ -56,7 +56,8 @@ def _name(request: web.Request) -> str:
     return name
 
 
-def _number(text: str, what: str) -> int:
+def read_number(text: str, what: str) -> int:
+    """Return the whole number in a part of a request. Raises ApiError."""
     if not (text.isascii() and text.isdigit() and len(text) < 19):
         raise ApiError(400, f"{what} is {quote(text)}: give a whole number")
     return int(text)
@@ -109,7 +110,7 @@ class Applications:
     async def get_history(self, request: web.Request) -> web.Response:
         """The history, held until its revision is not ``revision``, or until release ``release`` leaves ``state``."""
         query = request.query
-        revision, number = (_number(query.get(key, "0"), key) for key in ("revision", "release"))
+        revision, number = (read_number(query.get(key, "0"), key) for key in ("revision", "release"))
 
         def is_news(application: Application) -> bool:
             if "state" not in query:
@@ -156,7 +157,7 @@ class Applications:
         return record_answer(history)
 
     async def get_release(self, request: web.Request) -> web.Response:
-        name, number = _name(request), _number(request.match_info["number"], "the release")
+        name, number = _name(request), read_number(request.match_info["number"], "the release")
         if (release := await self.store.release(name, number)) is None:
             raise ApiError(
                 404, f"release {number} of {name} was rolled back or is no longer kept: see flotilla history"
@@ -165,7 +166,7 @@ class Applications:
 
     async def patch_release(self, request: web.Request) -> web.Response:
         """Note that a failure was ``seen``, or ``cancel`` a release that is active, for the reason given."""
-        name, number = _name(request), _number(request.match_info["number"], "the release")
+        name, number = _name(request), read_number(request.match_info["number"], "the release")
         body = await json_body(request)
         if not isinstance(body, dict) or not (body.get("seen") is True or isinstance(body.get("cancel"), str)):
             raise ApiError(400, 'give {"seen": true}, or {"cancel": REASON}')

@@ -11,11 +11,10 @@ from dataclasses import asdict
 
 from aiohttp import hdrs, web
 
-from ...common.backups import BACKUP_FIELDS
 from ...common.network import is_access_log
 from ...common.unit.file import unit_hash
 from ...common.unit.name import is_machine_id, quote
-from ..cluster.model import INACTIVE, LAUNCHED, LOADED, JobState, RecordError, encode_backup
+from ..cluster.model import INACTIVE, LAUNCHED, LOADED, JobState, RecordError
 from ..cluster.remote_exec import Request, RequestError, command
 from ..engine.notices import Notice, show
 from ..volumes.users import RefusedError
@@ -34,12 +33,6 @@ GO_CLIENT = "google-api-go-client/"  # how upstream's fleetctl and others made w
 
 def _is_upstreams(request: web.Request) -> bool:
     return request.headers.get(hdrs.USER_AGENT, "").startswith(GO_CLIENT)
-
-
-def _backup_name(request: web.Request) -> str:
-    if not (name := request.query.get("name", "")):
-        raise ApiError(400, "name is missing: give that of a unit, or UNIT/HOST for a global one")
-    return name
 
 
 def _period(request: web.Request) -> tuple[int, int]:
@@ -244,23 +237,6 @@ class Handlers:
             await self.registry.volumes.switch_over(machine)
         await self.registry.set_drain(machine, draining)
         return web.Response(status=204)
-
-    async def get_backup(self, request: web.Request) -> web.Response:
-        """What the cluster remembers of the backups of the replica that the query's ``name`` names."""
-        state = await self.registry.backup(_backup_name(request))
-        return web.Response(text=encode_backup(state), content_type="application/json")
-
-    async def patch_backup(self, request: web.Request) -> web.Response:
-        name = _backup_name(request)
-        CONNECTION.get().what = f"unit={quote(name)}"
-        check_content_type(request)
-        changes = decode_body(await read_body(request))
-        if not isinstance(changes, dict) or not all(
-            k in BACKUP_FIELDS and isinstance(v, str) for k, v in changes.items()
-        ):
-            raise ApiError(400, f"give an object with some of {', '.join(BACKUP_FIELDS)}, which are text")
-        state = await self.registry.patch_backup(name, changes)
-        return web.Response(text=encode_backup(state), content_type="application/json")
 
     async def rebalance(self, request: web.Request) -> web.Response:
         """Moves that would even out the machines; a POST asks for them to be made."""

@@ -9,12 +9,10 @@ to stop something.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 from ... import etcd as e
-from ...common.backups import BackupState
 from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.unit.name import template_of
 from ...common.unit.option import UnitOption
@@ -26,9 +24,7 @@ from ..cluster.model import (
     Target,
     Unit,
     UnitState,
-    decode_backup,
     decode_unit,
-    encode_backup,
     encode_unit,
 )
 from ..cluster.remote_exec import Answer, Request, ask_machine, execute
@@ -173,37 +169,9 @@ class Registry:
         await e.write(self.etcd, [e.op_put(key, value) for key, value in latest.items()])
 
     async def set_drain(self, machine: str, draining: bool) -> None:
-        """Ask for a machine to be emptied, or let it be used again.
-
-        Each drain has replicas whose final backup has failed on the machine try it again.
-        """
-        if draining:
-            image = await self._read("backup", "state")
-            for name, backup in image.backups.items():
-                state = image.states.get((machine, name))
-                if backup.unsaved_on == machine and state and state.active != "deactivating":
-                    await self._put_backup(name, replace(backup, error=""))
+        """Ask for a machine to be emptied, or let it be used again."""
         key = self.keys.drain(machine)
         await self.etcd.txn([], [e.op_put(key, "{}") if draining else e.op_delete(key)])
-
-    async def backup(self, name: str) -> BackupState:
-        """What is remembered of a replica's backups; an empty record when nothing is. Raises RecordError."""
-        kv = await self.etcd.get(self.keys.backup(name))
-        return decode_backup(kv.key, kv.value, kv.mod) if kv else BackupState()
-
-    async def patch_backup(self, name: str, changes: Mapping[str, Any]) -> BackupState:
-        """Change some fields of that record, and return it. Nothing is written when they have these values."""
-        while True:
-            before = await self.backup(name)
-            after = replace(before, **changes)
-            if after == before or await self._put_backup(name, after):
-                return after
-
-    async def _put_backup(self, name: str, state: BackupState) -> bool:
-        """Write the record, or remove an empty one; False when it has changed since ``state.revision``."""
-        key = self.keys.backup(name)
-        operation = e.op_delete(key) if state == BackupState() else e.op_put(key, encode_backup(state))
-        return (await self.etcd.txn([e.if_mod(key, state.revision)], [operation])).succeeded
 
     async def rebalance_moves(self, most: int) -> tuple[Move, ...]:
         """At most ``most`` moves that would even out the machines; nothing is changed."""

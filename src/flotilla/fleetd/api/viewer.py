@@ -85,7 +85,9 @@ _RELEASE = _record(
 )
 _HISTORY = _record("name revision", releases=_RELEASE)
 _VOLUME = _record(
-    "name machine application generation used size previous target stopped kept_until", error=_hide, loss=_hide
+    "name machine application generation used size previous target stopped kept_until missing copy_of",
+    error=_hide,
+    loss=_hide,
 )
 _APPLICATION = _record(
     "missing announced",
@@ -120,7 +122,7 @@ def _keep_of_records(lines: list[dict[str, Any]]) -> list[Any]:
 RESOURCES: dict[str, Filter | None] = {
     "announcements": _record(announcements=_record("service unit machine address port")),
     "application": _APPLICATION,
-    "applications": _record(applications=_record("name up launched", latest=_RELEASE)),
+    "applications": _record(applications=_record("name up units clone_of expires", latest=_RELEASE)),
     "discovery": None,
     "events": _record("kind name machine revision deleted"),
     "machines": _record("nextPageToken", machines=_MACHINE),
@@ -136,9 +138,11 @@ RESOURCES: dict[str, Filter | None] = {
     "version": None,
     "volume": _record(
         volumes=_record(
-            "host present units writers saved_by backup may_be_left",
+            "host present units backup may_be_left kind",
+            backup_error=_hide,
+            verified=_each(_record("time", error=_hide)),
             volume=_VOLUME,
-            standby=_record("host time late", error=_hide),
+            standby=_record("host time late ready", error=_hide, warning=_hide),
         )
     ),
 }

@@ -2,19 +2,29 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The handlers of ``/volumes`` and ``/volume-moves``. A volume is named by ``machine`` and ``name`` in the query."""
+"""The handlers of ``/volumes``, ``/volume-moves``, ``/inventory``, ``/backups`` and ``/operations``.
+
+A volume is named by ``machine`` and ``name`` in the query.
+"""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Awaitable
 from typing import TypeVar
 
 from aiohttp import web
 
+from ...common.protection import RESTORE, UPLOAD, VERIFY, VOLUME, OperationRequest
+from ...common.releases import APPLICATION_NAME
 from ...common.unit.name import quote
 from ...common.volumes import BACKUP, STANDBY, MoveRequest, Volume, VolumeList
+from ...plan.render.files import name_backup_file
+from ..protection.requests import Requests
+from ..volumes.leader import WorkError
 from ..volumes.users import RefusedError
 from .answers import ApiError
+from .applications import WAIT_SECONDS, read_number
 from .bodies import check_volume, record_answer, record_body
 from .connections import CONNECTION
 from .registry import Registry
@@ -35,13 +45,40 @@ def _queried(request: web.Request) -> tuple[str, str]:
 async def _unless_refused(work: Awaitable[T]) -> T:
     try:
         return await work
-    except RefusedError as error:
+    except (RefusedError, WorkError) as error:
         raise ApiError(409, str(error)) from None
+
+
+def _check_application(name: str, settings: str = "") -> None:
+    if not APPLICATION_NAME.fullmatch(name):
+        raise ApiError(400, f'{quote(name)} is not a name of an application: use letters, digits, ".", "_" and "-"')
+    if settings and settings != name_backup_file(name):
+        raise ApiError(400, f"settings is {quote(settings)}: give {name_backup_file(name)}, or leave it out")
+
+
+def _check_operation(wanted: OperationRequest) -> None:
+    """Raise ApiError for a request that makes no sense by itself."""
+    if wanted.kind not in (kinds := (BACKUP, RESTORE, *VERIFY.values())):
+        raise ApiError(400, f"kind is {quote(wanted.kind)}: give one of {', '.join(kinds)}")
+    if not re.fullmatch("[0-9a-f]{16}", wanted.token):
+        raise ApiError(400, f"token is {quote(wanted.token)}: give 16 random hexadecimal digits")
+    if wanted.origin not in (origins := (VOLUME, UPLOAD) if wanted.destination else (BACKUP, STANDBY, VOLUME, "")):
+        raise ApiError(400, f"origin is {quote(wanted.origin)}: give one of {', '.join(filter(None, origins))}")
+    if not 0 <= wanted.until < 2**37:
+        raise ApiError(400, f"until is {wanted.until}: give seconds since the epoch")
+    for name in filter(None, (wanted.source, wanted.destination)):
+        check_volume(wanted.machine or "0" * 32, name)
+    if not wanted.destination:
+        _check_application(wanted.application, wanted.settings)
 
 
 class Volumes:
     def __init__(self, registry: Registry) -> None:
         self._registry = registry
+
+    @property
+    def _requests(self) -> Requests:
+        return Requests(self._registry.etcd, self._registry.keys, self._registry.ask)
 
     async def list(self, _request: web.Request) -> web.Response:
         return record_answer(VolumeList(tuple(await self._registry.volumes.statuses())))
@@ -60,10 +97,33 @@ class Volumes:
     async def post_move(self, request: web.Request) -> web.Response:
         wanted = await record_body(request, MoveRequest)
         _named(wanted.machine, wanted.name)
-        if wanted.origin not in ("", STANDBY, BACKUP):
-            raise ApiError(400, f"origin is {quote(wanted.origin)}: give {STANDBY} or {BACKUP}, or leave it out")
         return record_answer(await _unless_refused(self._registry.volumes.move(wanted)))
 
     async def delete_move(self, request: web.Request) -> web.Response:
         await _unless_refused(self._registry.volumes.cancel(*_queried(request)))
         return web.Response(status=204)
+
+    async def post_inventory(self, request: web.Request) -> web.Response:
+        """Answer as :meth:`list` does, after all machines, or the query's ``machine``, have said what they have."""
+        store = self._registry.volumes
+        again = await store.take_inventory([*filter(None, [request.query.get("machine")])], measure=True)
+        return record_answer(VolumeList(tuple(await store.statuses()), tuple(filter(None, again.values()))))
+
+    async def list_backups(self, request: web.Request) -> web.Response:
+        name, settings = request.query.get("application", ""), request.query.get("settings", "")
+        _check_application(name, settings)
+        return record_answer(await _unless_refused(self._requests.list_backups(name, settings)))
+
+    async def get_protection(self, request: web.Request) -> web.Response:
+        """Answer with an application's record, once its revision is not the query's ``revision``."""
+        revision = read_number(request.query.get("revision", "0"), "revision")
+        return record_answer(await self._requests.wait(request.query.get("application", ""), revision, WAIT_SECONDS))
+
+    async def post_operation(self, request: web.Request) -> web.Response:
+        wanted = await record_body(request, OperationRequest)
+        subject = (
+            f"volume={quote(wanted.destination)}" if wanted.destination else f"application={quote(wanted.application)}"
+        )
+        CONNECTION.get().what = f"{subject} operation={quote(wanted.kind)} dry_run={wanted.dry_run}"
+        _check_operation(wanted)
+        return record_answer(await _unless_refused(self._requests.submit(wanted)))

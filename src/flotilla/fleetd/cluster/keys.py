@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from ...common.config import DEFAULT_PREFIX
 
 #: Kinds of keys that name a machine and then something of it.
-OF_MACHINES = ("assign", "state", "metadata", "volume", "snapshot", "cut")
+OF_MACHINES = ("assign", "state", "metadata", "volume", "found", "snapshot", "cut")
 
 
 @dataclass(frozen=True)
@@ -51,8 +51,11 @@ class Keys:
     def move(self, name: str) -> str:
         return f"{self.prefix}move/{name}"
 
-    def backup(self, name: str = "") -> str:
-        return f"{self.prefix}backup/{name}"
+    def protection(self, application: str) -> str:
+        return f"{self.prefix}protection/{application}"
+
+    def found(self, machine: str, name: str) -> str:
+        return f"{self.prefix}found/{machine}/{name}"
 
     def volume(self, machine: str, name: str = "") -> str:
         return f"{self.prefix}volume/{machine}/{name}"

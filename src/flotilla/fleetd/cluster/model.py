@@ -19,7 +19,6 @@ from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeVar
 
 from ...common import codec
-from ...common.backups import BACKUP_FIELDS, BackupState
 from ...common.protocol import PROTOCOL
 from ...common.releases import SECTION
 from ...common.unit.claim import NO_CLAIMS, Claims
@@ -113,21 +112,7 @@ class Unit:
 
     def writes(self, volume: str) -> bool:
         """Whether it belongs to an application, and its container writes to a volume or folder."""
-        return self._covers((*self.claims.volumes, *self.data_if_written), volume)
-
-    def saves(self, volume: str) -> bool:
-        """Whether its backups are to have all of a volume or folder."""
-        return self._covers(
-            (one.value for one in self.options if (one.section, one.name) == (SECTION, "Saves")), volume
-        )
-
-    def _covers(self, names: Iterable[str], volume: str) -> bool:
-        return any(covers(expand(name, self.name), volume) for name in names)
-
-    @property
-    def has_final_backup(self) -> bool:
-        """Whether it saves its volumes when it is stopped, so that another machine can restore them."""
-        return self.mark("FinalBackup") == "true"
+        return any(covers(expand(name, self.name), volume) for name in (*self.claims.volumes, *self.data_if_written))
 
 
 @dataclass(frozen=True)
@@ -192,8 +177,6 @@ class Target:
     data: str = ""
     moved: str = field(default="", compare=False)
     """Why it is not on the machine any more that it was on before, or ""; decides nothing."""
-    kept: int = 0
-    """While the unit is kept from leaving because its data are not saved: the revision of its :class:`BackupState`."""
     failed: Failed = NOT_FAILED
 
     @property
@@ -415,7 +398,6 @@ def encode_target(target: Target, epoch: int = 0) -> str:
         epoch=epoch,
         failed_on=target.failed.machines,
         failed_revision=target.failed.revision,
-        kept=target.kept,
         leaves=target.leaves,
         moved=target.moved,
     )
@@ -425,9 +407,8 @@ def decode_target(key: str, text: bytes | str) -> Target:
     record = _load(key, text)
     done = int(_number(key, record, "done"))
     texts = {name: _text(key, record, name) for name in ("machine", "reason", "leaves", "data", "moved")}
-    kept = int(_number(key, record, "kept"))
     failed = Failed(_list(key, record, "failed_on"), int(_number(key, record, "failed_revision")))
-    return Target(**texts, done=done, kept=kept, failed=failed)
+    return Target(**texts, done=done, failed=failed)
 
 
 def decode_volume(key: str, machine: str, name: str, text: bytes | str) -> Volume:
@@ -437,15 +418,6 @@ def decode_volume(key: str, machine: str, name: str, text: bytes | str) -> Volum
     except RecordError as exc:
         log.warning("%s: the volume counts as used", exc)
         return Volume(name, machine, used=True)
-
-
-def encode_backup(state: BackupState) -> str:
-    return _dump({}, **{name: getattr(state, name) for name in BACKUP_FIELDS})
-
-
-def decode_backup(key: str, text: bytes | str, revision: int = 0) -> BackupState:
-    record = _load(key, text)
-    return BackupState(**{name: _text(key, record, name) for name in BACKUP_FIELDS}, revision=revision)
 
 
 def encode_state(state: UnitState) -> str:
@@ -491,6 +463,14 @@ def decode_places(key: str, text: bytes | str) -> dict[str, str]:
     """Names and addresses of machines by id, of the record of notices; one that cannot be read is written anew."""
     try:
         return {machine: str(place) for machine, place in _load(key, text)["machines"].items() if place}
+    except (RecordError, KeyError, AttributeError):
+        return {}
+
+
+def decode_etcd_members(key: str, text: bytes | str) -> dict[str, bool]:
+    """Return whether each member of etcd answers, by its URL, from the record of notices; {} if that is damaged."""
+    try:
+        return {url: answers is True for url, answers in _load(key, text)["etcd"].items()}
     except (RecordError, KeyError, AttributeError):
         return {}
 

@@ -29,7 +29,6 @@ from ...common.image_names import kept_name
 from ...common.journal import build_journal_command
 from ...common.layout import installed
 from ...common.machine_calls import (
-    CheckBackups,
     FetchImages,
     InspectImages,
     ListResources,
@@ -131,7 +130,7 @@ def command(request: Request, service: str = "") -> list[str]:
     if request.what == "usage":
         return ["systemctl", "show"]  # of what, the machine knows: see usage.py
     if request.what == "volumes":
-        return _outside_sandbox(8, "volumes", "unsaved")
+        return _outside_sandbox(8, "unsaved-volumes")
     if request.what == "machine":
         return _outside_sandbox(machine_request(request).seconds, "machine-request")
     try:
@@ -329,8 +328,7 @@ class Executor:
             if report:
                 yield Answer(json.dumps(codec.encode(report)), 0)
                 return
-            call = wanted.find(CheckBackups)
-            names = {check.file for check in call.backups} if call else set()
+            names = {name for call in wanted.calls for name in call.files}
             files = await FileStore(self.etcd, self.keys, Cipher()).read(names)
         except (RequestError, FileError) as exc:
             yield Answer(f"{exc}\n", 2)

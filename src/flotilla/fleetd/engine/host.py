@@ -57,7 +57,7 @@ class Host:
     groups: Counter[str] = field(default_factory=Counter)
     affinities: Counter[str] = field(default_factory=Counter)
     kept: set[str] = field(default_factory=set)
-    """Replicas that stay even during a drain, as their data are in no backup, and the units that run beside them."""
+    """Replicas that stay even during a drain, as their data have not moved, and the units that run beside them."""
 
     def add(self, name: str, needs: Requirements) -> None:
         self.holds[name] = needs

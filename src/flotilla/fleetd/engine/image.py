@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from ... import etcd as e
-from ...common.backups import BackupState
+from ...common.protection import Protection
 from ...common.releases import Application
 from ...common.volumes import StoredSnapshot, Volume
 from ..cluster.keys import OF_MACHINES, Keys
@@ -23,7 +23,7 @@ from ..cluster.model import (
     Unit,
     UnitState,
     decode_assignment,
-    decode_backup,
+    decode_etcd_members,
     decode_machine,
     decode_places,
     decode_record,
@@ -58,7 +58,11 @@ class Image:
         self.metadata: dict[tuple[str, str], str] = {}
         self.draining: dict[str, str] = {}
         self.moves: dict[str, str] = {}
-        self.backups: dict[str, BackupState] = {}
+        self.protections: dict[str, Protection] = {}
+        self.found: dict[tuple[str, str], Volume] = {}
+        """Data that machines have reported, and by which no unit is placed."""
+        self.etcd_members: dict[str, bool] = {}
+        """Whether each one has answered the leader, by its URL."""
         self.volumes: dict[tuple[str, str], Volume] = {}
         self.snapshots: dict[tuple[str, str], StoredSnapshot] = {}
         self.cuts: dict[tuple[str, str], str] = {}
@@ -79,7 +83,8 @@ class Image:
             "metadata": self.metadata,
             "drain": self.draining,
             "move": self.moves,
-            "backup": self.backups,
+            "protection": self.protections,
+            "found": self.found,
             "volume": self.volumes,
             "snapshot": self.snapshots,
             "cut": self.cuts,
@@ -111,6 +116,8 @@ class Image:
             records.pop(index, None)
             return True
         self.creates[key] = kv.create
+        if kind == "notices":
+            self.etcd_members = decode_etcd_members(key, kv.value)
         try:
             records[index] = _decode(kind, machine, name, kv)
         except RecordError as exc:
@@ -139,6 +146,10 @@ class Image:
     def is_gone(self, machine: str) -> bool:
         """Whether the machine has no presence record; one that cannot be read is one."""
         return self.keys.presence(machine) not in self.creates
+
+    def get_protection(self, application: str) -> Protection:
+        """Return the record of an application's copies, or an empty one."""
+        return self.protections.get(application) or Protection(application)
 
     def host_name(self, machine: str) -> str:
         """Return the name of a machine's host, also if it is away; else the beginning of its id."""
@@ -169,7 +180,6 @@ class Image:
             moves=self.moves,
             takeover_limit=takeover_limit,
             places=self.places.get("", {}),
-            backups=self.backups,
             volumes=self.volumes,
             releasing=frozenset(name for name, one in self.applications.items() if one.active),
         )
@@ -187,11 +197,9 @@ def _decode(kind: str, machine: str, name: str, kv: e.KV) -> object:
         return decode_state(kv.key, machine, name, kv.value)
     if kind in ("presence", "member"):
         return decode_machine(kv.key, machine, kv.value)
-    if kind == "backup":
-        return decode_backup(kv.key, kv.value, kv.mod)
-    if kind == "volume":
+    if kind in ("volume", "found"):
         return decode_volume(kv.key, machine, name, kv.value)
-    if kind in ("application", "snapshot"):
+    if kind in ("application", "snapshot", "protection"):
         return _decode_of_application(kind, machine, name, kv)
     if kind == "notices":
         return decode_places(kv.key, kv.value)
@@ -199,6 +207,8 @@ def _decode(kind: str, machine: str, name: str, kv: e.KV) -> object:
 
 
 def _decode_of_application(kind: str, machine: str, name: str, kv: e.KV) -> object:
+    if kind == "protection":
+        return replace(decode_record(Protection, kv.key, kv.value), application=name, revision=kv.mod)
     if kind == "snapshot":
         return replace(decode_record(StoredSnapshot, kv.key, kv.value), machine=machine, application=name)
     return replace(decode_record(Application, kv.key, kv.value), revision=kv.mod)

@@ -15,11 +15,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, NamedTuple
 
+from ...common.protection import CHECK, COMMITTED, MIGRATE, RESTORE, VERIFY
 from ...common.releases import ROLLED_BACK
 from ...common.unit.faults import SYSTEMD
 from ...common.unit.file import runs_once
 from ...common.unit.records import KEPT, Unit
-from ...common.volumes import VolumeIndex, time_text
+from ...common.volumes import BACKUP, UNCHECKED, StoredSnapshot, VolumeIndex, advise_on_loss, time_text
 from ..cluster.model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
 from .image import Image
 
@@ -31,6 +32,7 @@ LATER = 600.0
 OVER = 90.0
 """Seconds after which a problem that is not seen any more is over: a fleetd that restarts has no warnings for a while,
 and a unit that ends again and again is up in between."""
+BACKUP_GRACE = 1800.0  # seconds after its time, beside those that the last one took, at which a backup is overdue
 MOST = 100  # notices in the list: it is one value in etcd
 MOST_SHOWN = 5  # at a login
 MOST_TOLD = 16 * 1024  # characters for the command: the kernel takes 128 KiB in one word
@@ -263,23 +265,43 @@ def list_cut_runs(image: Image) -> Iterator[Notice]:
             yield Notice("unit", f"{name} cut {moment}", text, public=True)
 
 
-def of_backups(image: Image) -> Iterator[Notice]:
-    """Replicas whose data are in no backup, also after they were destroyed, and what backups have warned of."""
-    for key, backup in image.backups.items():
-        name = key.partition("/")[0]
-        state, reason = image.states.get((backup.unsaved_on, name)), image.targets.get(name, Target()).reason
-        if reason.startswith(KEPT):
-            yield Notice("unit", f"{key} unsaved", f"unit {name} {reason}", lasts=SOON)
-        elif backup.error and not (state and state.active == "deactivating"):
-            machine = image.presence.get(backup.unsaved_on, Machine(backup.unsaved_on))
-            text = (
-                f"unit {name} has data on {_legend(machine.id, _place(machine))} that are in no backup, because "
-                f"{backup.failure}; repair the backup target and start the unit, or give up those data with "
-                f"'fleetctl volumes release {name}'"
-            )
-            yield Notice("unit", f"{key} unsaved", text, lasts=SOON)
-        if backup.warning and name in image.units:
-            yield Notice("unit", f"{key} backup", f"unit {name}: {backup.warning}")
+def of_backups(image: Image, now: float) -> Iterator[Notice]:
+    """Yield a notice for each backup that is overdue at a time since the epoch, and each operation that has failed."""
+    titles = {BACKUP: "backup", CHECK: "check of its repository", MIGRATE: "repetition of its migrations"}
+    titles |= {kind: f"verification of its {copy}" for copy, kind in VERIFY.items()}
+    for name in image.protections.keys() & image.applications.keys():
+        record, latest = image.protections[name], image.applications[name].latest
+        for kind, one in record.ended.items():
+            is_mended = kind in (MIGRATE, RESTORE) and latest is not None and latest.created > one.ended
+            if one.error and not is_mended and (kind in titles or one.stage == COMMITTED):
+                yield Notice(
+                    "release", f"{name} {kind}", f"{name}: the {titles.get(kind, kind)} has failed: {one.error}"
+                )
+        last = record.ended.get(BACKUP)
+        if 0 < record.backup_due < now - BACKUP_GRACE - (last.ended - last.begun if last and not last.error else 0):
+            newest = f"the newest is of {time_text(record.backup.time)}" if record.backup else "it has none"
+            text = f"the backup of {name} was due at {time_text(record.backup_due)}, and {newest}"
+            yield Notice("release", f"{name} backup overdue", f"{text}: run 'flotilla -p {name} backup'", public=True)
+        if record.warning and record.backup_due:
+            yield Notice("release", f"{name} backups", f"{name}: {record.warning}")
+
+
+def _list_standby_problems(one: StoredSnapshot, image: Image) -> Iterator[Notice]:
+    name = one.application
+    if one.error:
+        yield Notice("release", f"{name} standby", f"{name}: {one.error}", lasts=SOON)
+    obstacle = f"its standby machine {image.host_name(one.machine)} {one.obstacle}" * (
+        one.obstacle not in ("", UNCHECKED)
+    )
+    if (problem := obstacle or one.warning) and one.is_copy and not one.late:
+        yield Notice("release", f"{name} standby check", f"{name}: {problem}", lasts=SOON if obstacle else LATER)
+    if one.late and all(
+        other.late or not other.is_copy for other in image.snapshots.values() if other.application == name
+    ):
+        text = (
+            f"the standby copy of {name} is of {time_text(one.time)}, too old for a failover: see 'flotilla volume ls'"
+        )
+        yield Notice("release", f"{name} standby late", text, public=True)
 
 
 def _list_unseen_writes(image: Image) -> Iterator[Notice]:
@@ -304,18 +326,15 @@ def of_volumes(image: Image) -> Iterator[Notice]:
     """Volumes that a drain has not brought away, what failovers have lost, and standby copies that fail."""
     yield from _list_unseen_writes(image)
     for one in image.snapshots.values():
-        if one.error:
-            yield Notice("release", f"{one.application} standby", f"{one.application}: {one.error}", lasts=SOON)
-        copies = (other for other in image.snapshots.values() if other.application == one.application)
-        if one.late and all(other.late or other.machine == other.source or not other.name for other in copies):
-            text = (
-                f"the standby copy of {one.application} is of {time_text(one.time)}, too old for a failover: see"
-                " 'flotilla volume ls'"
-            )
-            yield Notice("release", f"{one.application} standby late", text, public=True)
+        if one.application in image.applications:
+            yield from _list_standby_problems(one, image)
     for (machine, name), volume in image.volumes.items():
         if volume.loss:
-            yield Notice("release", f"{volume.application} failover", f"{volume.application} {volume.loss}")
+            subject = f"{volume.application} failover {volume.loss_time}"
+            yield Notice("release", subject, f"{volume.application or name} {volume.loss}")
+        if volume.missing:
+            text = f"{image.host_name(machine)} has lost the volume {name}: {advise_on_loss(name, volume.application)}"
+            yield Notice("machine", f"{machine} lost {name}", text, lasts=SOON, public=True)
         if volume.error and machine in image.draining and machine in image.presence:
             text = f"volume {name} stays on {image.host_name(machine)}, which is being drained: {volume.error}"
             yield Notice("machine", f"{machine} volume {name}", text, lasts=SOON)

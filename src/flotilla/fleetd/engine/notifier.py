@@ -167,7 +167,7 @@ class Notifier:
             *n.of_machines(machines, image),
             *n.of_units(image),
             *n.list_cut_runs(image),
-            *n.of_backups(image),
+            *n.of_backups(image, time.time()),
             *n.of_volumes(image),
             *n.of_releases(image),
             *n.of_etcd(answering, image.broken),

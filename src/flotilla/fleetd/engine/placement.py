@@ -18,7 +18,6 @@ from ...common.unit.quadlet import triggered
 from ...common.unit.records import HAS_RUN, KEPT, MOVING
 from ...common.volumes import Home
 from ..cluster.model import INACTIVE, Failed, Target, Unit
-from . import unsaved
 from .healing import MOST_MACHINES, Healing, without_common_faults
 from .host import Host, counted, group_of
 from .quadlets import resolve
@@ -44,8 +43,6 @@ class Placement:
         self.placed: dict[str, str] = {}
         self.fixed: dict[str, str] = {}
         """Units that keep their target whatever becomes of it, with that machine."""
-        self.kept: dict[str, int] = {}
-        """Replicas that would leave their machine if their data were saved, with the revision of their BackupState."""
         self.reasons: dict[str, str] = {}
         self.leaving: dict[str, tuple[str, str]] = {}
         """Units that have to leave their machine: that machine, and why."""
@@ -79,7 +76,6 @@ class Placement:
         """Enter units that stay where they are; returns the single units that look for a machine, sorted."""
         singles = []
         self._hold_frozen()
-        self._keep_unsaved()
         self._keep_unmoved()
         for name in sorted(self.snap.units):
             unit = self.snap.units[name]
@@ -106,16 +102,12 @@ class Placement:
             if name in self.snap.frozen and machine_id in self.hosts:
                 self.hosts[machine_id].add(name, requirements(name, copy.options))
 
-    def _keep_unsaved(self) -> None:
-        """A replica whose final backup has not succeeded goes back to its machine, or waits for it."""
-        for unit, backup in unsaved.replicas(self.snap):
-            machine_id, host = backup.unsaved_on, self.hosts.get(backup.unsaved_on)
-            self._fix(unit, machine_id)
-            if why := self._is_away(machine_id) or self.hosts[machine_id].unfit(unit.needs):
-                self.reasons[unit.name] = unsaved.reason(unit.name, backup, self._called(machine_id), why, bool(host))
-                self.kept[unit.name] = backup.revision
-            if host:
-                host.kept |= unsaved.with_followers(unit.name, self.snap)
+    def add_followers(self, names: Iterable[str]) -> list[str]:
+        """Return the names of these units, of those that have to run beside them, and so on."""
+        found = list(names)
+        for leader in found:
+            found += [name for name, one in self.snap.units.items() if leader in one.needs.peers and name not in found]
+        return found
 
     def _keep_unmoved(self) -> None:
         """Units whose volumes a drain has failed to move run on where those are."""
@@ -124,7 +116,7 @@ class Placement:
             host, unit = self.hosts.get(home.machine), self.snap.units[name]
             if not (failed and host and host.machine.draining) or name in self.fixed:
                 continue
-            host.kept |= unsaved.with_followers(name, self.snap)
+            host.kept.update(self.add_followers([name]))
             if not self._is_done(unit, self.snap.targets.get(name, Target())):
                 self._fix(unit, home.machine)
                 self.reasons[name] = (
@@ -167,7 +159,7 @@ class Placement:
         is_copied = machine_id in self.hosts and any(one.target for one in volumes)
         if is_copied and (machine_id, unit.name) in self.snap.assigns:
             # it runs on during the first copy, also on a machine that is being drained
-            self.hosts[machine_id].kept |= unsaved.with_followers(unit.name, self.snap)
+            self.hosts[machine_id].kept.update(self.add_followers([unit.name]))
         elif is_copied:
             self.reasons[unit.name] = MOVING
         elif why := self._is_away(machine_id) or self.hosts[machine_id].no_image(unit.needs):

@@ -203,7 +203,7 @@ class Planner(Placement):
             return (new if is_needed and new != known else None), known is not None and not is_needed
         reason, done = self.reasons.get(name, ""), self.done.get(name, 0)
         if name in self.fixed:
-            new = Target(self.fixed[name], reason, done, kept=self.kept.get(name, 0))
+            new = Target(self.fixed[name], reason, done)
         elif name in self.placed:
             new = Target(self.placed[name], reason, done)
         elif unit.is_global and not reason:

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from ...common.backups import BackupState
 from ...common.volumes import Volume
 from ..cluster.model import Assignment, Machine, Target, Unit, UnitState
 
@@ -21,8 +20,8 @@ class Snapshot:
     they keep what they have. ``waiting`` gives, for a unit that may not be started elsewhere yet because its lost
     machine may still run it, the words that say so. ``moves`` asks to bring a unit to a machine. ``takeover_limit`` is
     set while most machines are lost: so many units a machine may hold when it takes over those of a lost one; 0: any.
-    ``places`` are names and addresses of machines, also of some that are gone. ``backups`` are by unit,
-    ``volumes`` by (machine, name). ``releasing`` are the applications whose release is under way.
+    ``places`` are names and addresses of machines, also of some that are gone.
+    ``volumes`` are by (machine, name). ``releasing`` are the applications whose release is under way.
     """
 
     units: Mapping[str, Unit]
@@ -35,7 +34,6 @@ class Snapshot:
     moves: Mapping[str, str] = field(default_factory=dict)
     takeover_limit: int = 0
     places: Mapping[str, str] = field(default_factory=dict)
-    backups: Mapping[str, BackupState] = field(default_factory=dict)
     volumes: Mapping[tuple[str, str], Volume] = field(default_factory=dict)
     releasing: frozenset[str] = frozenset()
 

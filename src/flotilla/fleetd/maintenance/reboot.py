@@ -24,13 +24,9 @@ from ... import etcd as e
 from ...common.config import Window
 from ..cluster.keys import Keys
 from ..cluster.model import (
-    INACTIVE,
     Machine,
     RecordError,
-    decode_backup,
     decode_machine,
-    decode_target,
-    decode_unit,
     decode_volume,
 )
 from ..host.systemd import Systemd, SystemdError
@@ -75,7 +71,7 @@ class Situation:
     """How many are on this machine."""
     problems: tuple[str, ...] = ()
     """Why the cluster cannot spare this machine, or, after its reboot, what is not well on the machine itself."""
-    unsaved: tuple[str, ...] = ()
+    moving: tuple[str, ...] = ()
     """A sentence for each replica that has not left the drained machine with its data."""
 
     @property
@@ -89,8 +85,8 @@ def next_step(seen: Situation) -> tuple[Step, str]:
     if seen.is_holder and seen.is_due:
         if not seen.drained:
             return "drain", ""
-        if seen.unsaved:
-            return "wait", seen.unsaved[0]
+        if seen.moving:
+            return "wait", seen.moving[0]
         if seen.units:
             return "wait", f"{seen.units} units are still here"
         return ("wait", seen.problems[0]) if seen.problems else ("reboot", "")
@@ -199,7 +195,7 @@ class Rebooter:
         (missing, sick), own = await self._unwell(), self.machine.id
         seen = self._situation(lock, drain)
         if seen.is_holder and seen.is_due and drain is not None:
-            seen = replace(seen, unsaved=await self._unsaved())
+            seen = replace(seen, moving=await self._list_moving())
         step, reason = next_step(seen)
         # what costs more is asked only when it matters
         if step == "release":
@@ -255,17 +251,9 @@ class Rebooter:
             kvs = [kv for kv in (lock, drain) if kv]
             await self.etcd.txn([e.if_mod(kv.key, kv.mod) for kv in kvs], [e.op_delete(kv.key) for kv in kvs])
 
-    async def _unsaved(self) -> tuple[str, ...]:
-        """Replicas whose newest data are only here, also in the moment between their stop and their new start."""
+    async def _list_moving(self) -> tuple[str, ...]:
+        """Return a sentence for each volume that is leaving this machine."""
         here, found = self.machine.id, []
-        for kv in (await self.etcd.prefix(self.keys.backup())).kvs:
-            name, backup = self.keys.split(kv.key)[2], decode_backup(kv.key, kv.value)
-            if backup.unsaved_on != here or not (stored := await self.etcd.get(self.keys.unit(name))):
-                continue
-            unit, target = decode_unit(stored.key, name, stored.value), await self.etcd.get(self.keys.target(name))
-            place = decode_target(target.key, target.value).machine if target else ""
-            if unit.desired != INACTIVE and unit.has_final_backup and place in ("", here):
-                found.append(f"{name} has data here that are in no backup{backup.error and f': {backup.error}'}")
         for kv in (await self.etcd.prefix(self.keys.volume(here))).kvs:
             if (volume := decode_volume(kv.key, *self.keys.split(kv.key)[1:], kv.value)).target:
                 found.append(f"{volume.name} is moving to another machine")

@@ -16,14 +16,18 @@ from dataclasses import replace
 
 from ...common import protocol
 from ...common.machine_requests import MachineReport, MachineRequest
+from ...common.protection import RestorePlan
 from ...common.releases import ACTIVE, DEPLOYED, FAILED, Application, ReleaseStatus
-from ...plan import planner
+from ...plan import backups, clones, planner
 from ...plan.errors import PlanError
 from ...plan.release import Known, ReleasePlan, list_served_certificates
 from ...plan.render.files import ClusterFile, files_of
+from ...spec.deployment import Deployment
 from ...spec.request import ReleaseRequest
 from ..cluster.files import File
 from ..engine.image import Image
+from ..host import calendar
+from .clones import choose_copy
 from .store import ConflictError, MixedVersionsError, ReleaseStore, Snapshot
 
 #: Seconds for which the machines' reports for a plan also serve the release that follows it.
@@ -44,10 +48,13 @@ class Admission:
 
     async def plan(self, name: str, request: ReleaseRequest) -> ReleasePlan:
         """Return what a request would do to an application, or why it would be refused. Nothing is changed."""
-        if errors := await asyncio.to_thread(planner.validate_request, name, request, time.time()):
-            return ReleasePlan(errors=tuple(errors))
-        snapshot = await self._store.read_snapshot(name)
-        plan = await self._plan(request, await _list_files(request), snapshot)
+        try:
+            await _validate(name, request)
+            snapshot = await self._read_snapshot(name, request)
+            request = await _isolate(request, snapshot)
+            plan = await self._plan(request, await _list_files(request), snapshot, None)
+        except PlanError as error:
+            return ReleasePlan(errors=error.args)
         if not (plan.changes or plan.refusals):  # the client goes on to judge by what it has read whether all is up
             _check_base(snapshot.state.application, request)
         if plan.takeover:  # the client is about to stop containers for it
@@ -59,27 +66,35 @@ class Admission:
 
         A request that is repeated makes no second release.
         """
-        if errors := await asyncio.to_thread(planner.validate_request, name, request, time.time()):
-            raise PlanError(*errors)
-        files = await _list_files(request)
+        await _validate(name, request)
+        return await self.store_release(name, request)
+
+    async def store_release(self, name: str, request: ReleaseRequest, copy: RestorePlan | None = None) -> Application:
+        """Do the same for a request that is valid, as the leader's own are. A new clone begins with ``copy``."""
         for _attempt in range(ATTEMPTS):
-            snapshot = await self._store.read_snapshot(name)
+            snapshot = await self._read_snapshot(name, request)
             if any(one.token == request.token for one in snapshot.state.application.releases):
                 return snapshot.state.application
-            if history := await self._try_release(request, files, snapshot):
+            if history := await self._try_release(await _isolate(request, snapshot), snapshot, copy):
                 return history
         raise PlanError(f"other releases came first during {ATTEMPTS} attempts to store this one: deploy again")
 
+    async def _read_snapshot(self, name: str, request: ReleaseRequest) -> Snapshot:
+        of_global_data = ("assign", "found") if request.deploy and request.deploy.clone else ()
+        return await self._store.read_snapshot(name, *of_global_data)
+
     async def _try_release(
-        self, request: ReleaseRequest, files: Sequence[ClusterFile], snapshot: Snapshot
+        self, request: ReleaseRequest, snapshot: Snapshot, copy: RestorePlan | None
     ) -> Application | None:
         """Return the new history, or None if the cluster has changed since the snapshot."""
         _check_versions(snapshot.image)
         application = snapshot.state.application
         if holder := application.lock_holder:
             raise ConflictError(holder.in_progress(application.name))
+        if lock := snapshot.image.get_protection(application.name).lock:
+            raise ConflictError(lock)
         _check_base(application, request)
-        plan = await self._plan(request, files, snapshot)
+        plan = await self._plan(request, files := await _list_files(request), snapshot, copy)
         if plan.refusals:
             raise PlanError(*plan.refusals)
         if plan.takeover:
@@ -95,16 +110,34 @@ class Admission:
             rollback_to=plan.rollback_to,
             changes=plan.changes,
         )
-        return await self._store.add_release(snapshot, plan.release, status, plan.volumes)
+        return await self._store.add_release(snapshot, plan.release, status, plan.volumes, plan.clone)
 
-    async def _plan(self, request: ReleaseRequest, files: Sequence[ClusterFile], snapshot: Snapshot) -> ReleasePlan:
+    async def _plan(
+        self, request: ReleaseRequest, files: Sequence[ClusterFile], snapshot: Snapshot, copy: RestorePlan | None
+    ) -> ReleasePlan:
         """Plan, and again with the machines' reports if the release needs anything new of them."""
         known = await self._read_known(request, files, snapshot)
+        if request.deploy and request.deploy.clone and not known.state.own_units:
+            known = await self._read_source(known, request.deploy.clone.source, snapshot.image, copy)
         plan = await asyncio.to_thread(planner.plan_request, request, known)
         if question := planner.choose_preflight(request, plan, known.state):
             reports = await self._ask(known.state.application.name, request, question)
             plan = await asyncio.to_thread(planner.plan_request, request, replace(known, reports=reports))
         return plan
+
+    async def _read_source(self, known: Known, name: str, image: Image, copy: RestorePlan | None) -> Known:
+        """Return what is known, with the source of a new clone and its copy."""
+        _history, release = await self._store.read_current(image, name)
+        source, backup = (
+            Deployment.from_json(release.description) or Deployment(name),
+            image.get_protection(name).backup,
+        )
+        return replace(
+            known,
+            source=source,
+            copy=copy or choose_copy(image, source),
+            is_copy_local=bool(backup and backup.local_to),
+        )
 
     async def _read_known(self, request: ReleaseRequest, files: Sequence[ClusterFile], snapshot: Snapshot) -> Known:
         own, read = snapshot.state.application, self._store.read_releases
@@ -130,6 +163,23 @@ class Admission:
             self._reports[key] = await self._ask_machines(question)
             asyncio.get_running_loop().call_later(REPORT_SECONDS, self._reports.pop, key, None)
         return self._reports[key]
+
+
+async def _validate(name: str, request: ReleaseRequest) -> None:
+    """Raise PlanError for what is wrong with a client's request by itself."""
+    errors = await asyncio.to_thread(planner.validate_request, name, request, time.time())
+    for key, text in backups.list_calendars(request.deploy.deployment).items() if request.deploy and not errors else ():
+        if not await calendar.find_next(text, int(time.time()) // 86400 * 86400):
+            errors.append(backups.explain_calendar_error(key, text))
+    if errors:
+        raise PlanError(*errors)
+
+
+async def _isolate(request: ReleaseRequest, snapshot: Snapshot) -> ReleaseRequest:
+    """Return the request of a clone without all that it must not share, and any other as it is. Raises PlanError."""
+    if request.deploy is None or not (request.deploy.clone or snapshot.state.application.clone):
+        return request
+    return replace(request, deploy=await asyncio.to_thread(clones.prepare, request.deploy, snapshot.state, time.time()))
 
 
 async def _list_files(request: ReleaseRequest) -> list[ClusterFile]:

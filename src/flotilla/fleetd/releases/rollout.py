@@ -51,7 +51,8 @@ from ..cluster.model import LAUNCHED, JobState, RecordError, Unit, encode_record
 from ..cluster.remote_exec import Request, ask_machine, execute
 from ..engine.engine import Engine
 from ..runtime.tasks import cancel_and_wait
-from . import history, transition
+from ..volumes.leader import Leader, WorkError
+from . import clones, history, transition
 from .observe import FailureDetector, ends_running_job, find_exit, list_failed, observe, with_names
 from .store import ReleaseStore
 
@@ -115,6 +116,7 @@ class Phase:
         self._application = application
         self._status = status
         self._name = application.name
+        self._leader = Leader(engine, store.etcd, partial(ask_machine, partial(execute, store.etcd, store.keys)))
         self._reported_at = 0.0
         self._network: ApplicationNetwork | None = None
         """What this phase has stored last."""
@@ -150,12 +152,23 @@ class Phase:
             delay = await e.backoff(delay)
 
     async def _deploy(self, release: Release) -> None:
-        if failure := await self._converge(release, release.units, release.undo_network, release.network):
+        if error := await self._seed(release):
+            await self._end(ROLLING_BACK, message=f"The clone has not got its data: {error}")
+        elif failure := await self._converge(release, release.units, release.undo_network, release.network):
             await self._fail(release, failure)
         elif release.monitor and (release.replaced or release.created):
             await self._end(MONITORING)
         else:
             await self._succeed(release)
+
+    async def _seed(self, release: Release) -> str:
+        """Fill the volumes of a new clone, unless an earlier leader has gone on to its units. Returns why it failed."""
+        try:
+            if release.seed.volumes and not any(one.name in self._engine.image.units for one in release.units):
+                await self._leader.fill(release.seed, self._status.token)
+        except WorkError as error:
+            return str(error)
+        return ""
 
     async def _monitor(self, release: Release) -> None:
         """Watch the changed replicas until none has failed for ``release.monitor`` seconds."""
@@ -208,6 +221,8 @@ class Phase:
         if failure := await self._converge(release, release.undo, release.network, release.undo_network):
             text = with_names(self._engine.image, failure.text)
             return await self._end(FAILED, message=f"{self._status.message}. The rollback failed too: {text}")
+        if release.seed.volumes:
+            await clones.remove_data(self._leader, self._name)
         keys = self._store.keys
         removed = [keys.release(self._name, self._status.number), *map(keys.file, release.remove_files_on_undo)]
         await self._end(ROLLED_BACK, map(e.op_delete, removed))
@@ -217,6 +232,8 @@ class Phase:
         keys = self._store.keys
         if not release.removes:
             return await self._end(DEPLOYED, (e.op_delete(keys.file(name)) for name in release.remove_files))
+        if self._application.clone:
+            await clones.remove_data(self._leader, self._name)
         # The history goes last: a client takes that for the end, and a next leader would find the files by it.
         self.is_ending = True
         empty = e.op_put(keys.release(self._name, self._status.number), '{"removes":true}')
@@ -323,8 +340,8 @@ class Phase:
 
     async def _ask(self, machines: Iterable[str], request: MachineRequest) -> dict[str, MachineReport]:
         """Return the reports by machine. That of one which does not answer is empty, and fails no release."""
-        ids, run_there = sorted(machines), partial(execute, self._store.etcd, self._store.keys)
-        return dict(zip(ids, await asyncio.gather(*(ask_machine(run_there, one, request) for one in ids)), strict=True))
+        ids = sorted(machines)
+        return dict(zip(ids, await asyncio.gather(*(self._leader.ask(one, request) for one in ids)), strict=True))
 
     async def _store_units(self, release: Release, step: Sequence[Action], claims: Mapping[str, Claims]) -> None:
         # A machine that has given up an update tries it again when the unit has another revision.

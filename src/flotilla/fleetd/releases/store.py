@@ -17,6 +17,7 @@ from ...common.network import ApplicationNetwork, Peer
 from ...common.releases import (
     Application,
     ApplicationSummary,
+    Clone,
     ClusterState,
     Release,
     ReleaseStatus,
@@ -84,7 +85,8 @@ class ReleaseStore:
         listing = await self.etcd.prefix(self.keys.release(name) if name else self.keys.all("release"))
         return [decode_record(Release, kv.key, kv.value) for kv in listing.kvs]
 
-    async def _current(self, image: Image, name: str) -> tuple[Application, Release]:
+    async def read_current(self, image: Image, name: str) -> tuple[Application, Release]:
+        """Return an application's history and its current release; empty ones if it has none."""
         if self.keys.application(name) in image.broken:
             await self.application(name)  # raises the error that says what is wrong with it
         if name not in image.applications:
@@ -97,15 +99,15 @@ class ReleaseStore:
         """Return an application and the cluster around it."""
         return (await self.read_snapshot(name)).state
 
-    async def read_snapshot(self, name: str) -> Snapshot:
-        """Return what a release of an application is planned on."""
-        kvs, revision = await self._read("announce", "peer", "network", "volume")
+    async def read_snapshot(self, name: str, *more: str) -> Snapshot:
+        """Return what a release of an application is planned on, with the records of more kinds."""
+        kvs, revision = await self._read("announce", "peer", "network", "volume", "snapshot", "protection", *more)
         image = Image(self.keys, kvs)
         peers = decode_all(Peer, self.keys.peer(), kvs)
         announce = self.keys.all("announce")
         expected = missed(image.places.get("", {}), image)
         state = ClusterState(
-            *await self._current(image, name),
+            *await self.read_current(image, name),
             units=observe.stored_units(image, {name}),
             machines=observe.cluster_machines(image, peers),
             missing=tuple(sorted(place.partition("/")[0] for key, place in expected.items() if image.is_gone(key))),
@@ -113,6 +115,7 @@ class ReleaseStore:
             networks=decode_all(ApplicationNetwork, self.keys.network(), kvs),
             volumes=tuple(image.volumes[key] for key in sorted(image.volumes)),
             hosts={key: image.host_name(key) for key in image.places.get("", {}) if image.is_gone(key)},
+            etcd_members=len(image.etcd_members),
         )
         return Snapshot(state, image, revision)
 
@@ -129,8 +132,9 @@ class ReleaseStore:
         summaries = []
         for name in sorted(names):
             own = [unit for unit in units if unit.application == name]
-            if latest := image.applications[name].latest:
-                summaries.append(ApplicationSummary(name, latest, *observe.count_units(own)))
+            if latest := (one := image.applications[name]).latest:
+                source = one.clone.source if one.clone else ""
+                summaries.append(ApplicationSummary(name, latest, *observe.count_units(own), source, one.expires))
         return summaries
 
     async def wait(self, name: str, is_news: Callable[[Application], bool], seconds: float) -> Application:
@@ -160,7 +164,12 @@ class ReleaseStore:
         return replace(application, revision=result.revision) if result.succeeded else None
 
     async def add_release(
-        self, snapshot: Snapshot, release: Release, status: ReleaseStatus, volumes: Sequence[Volume]
+        self,
+        snapshot: Snapshot,
+        release: Release,
+        status: ReleaseStatus,
+        volumes: Sequence[Volume],
+        clone: Clone | None = None,
     ) -> Application | None:
         """Store a release for the leader to roll out, with the records of its volumes, and return the new history.
 
@@ -172,9 +181,11 @@ class ReleaseStore:
         await record_volumes(self.etcd, self.keys, volumes[_VOLUMES_AT_ONCE:])
         release = history.with_inherited_watch(release, application, snapshot.state.release)
         new = history.with_new_release(application, replace(status, created=int(time.time()), monitor=release.monitor))
+        new = replace(new, clone=clone or new.clone)
         writes = self._release_writes(application, new, release)
         # A rollback removes its release, which no guard sees; it has written the network before.
         guards = [e.if_unchanged_since(self.keys.all(kind), snapshot.revision) for kind in ("release", "network")]
+        guards.append(e.if_mod(key := self.keys.protection(application.name), image.mod(key)))
         for volume in volumes[:_VOLUMES_AT_ONCE]:
             key = self.keys.volume(*volume.key)
             writes.append(e.op_put(key, encode_record(merge_record(image.volumes.get(volume.key), volume))))

@@ -12,17 +12,34 @@ import secrets
 import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeVar
+from functools import reduce
+from typing import Any, TypeVar
 
 from ... import etcd as e
+from ...client.errors import VersionError
+from ...common.data_calls import InstallVolumes, StageVolumes
 from ...common.machine_calls import RunVolumeTasks
-from ...common.machine_requests import RECEIVE_SNAPSHOT, SEND_SNAPSHOT, MachineRequest, VolumeReport, VolumeTask
+from ...common.machine_requests import (
+    DROP_SNAPSHOTS,
+    RECEIVE_SNAPSHOT,
+    SEND_SNAPSHOT,
+    Call,
+    MachineReport,
+    MachineRequest,
+    VolumeReport,
+    VolumeTask,
+)
 from ...common.network import Peer
+from ...common.protection import RestoredVolume, RestorePlan, SavedVolume
+from ...common.releases import Release
 from ...common.reserved_ports import REPLICA_PORTS
-from ...common.volumes import StoredSnapshot, Volume
+from ...common.volumes import STANDBY, UNCHECKED, StoredSnapshot, Volume, format_aside_label
+from ...spec.deployment import Deployment
 from ..cluster.model import RecordError, decode_record, encode_record
 from ..engine.engine import Engine
-from .store import Ask
+from ..engine.image import Image
+from .migrations import find_settled_release, list_applied
+from .store import Ask, record_volumes, write_records
 from .users import Protected
 
 log = logging.getLogger(__name__)
@@ -37,6 +54,32 @@ class WorkError(Exception):
 def generations(volumes: Iterable[Volume]) -> dict[str, int]:
     """Return what a task's ``volumes`` has of them."""
     return {one.name: one.generation * one.used for one in volumes}
+
+
+def describe_snapshot(image: Image, own: Protected, name: str, now: float) -> StoredSnapshot:
+    """Return the record of a snapshot that is about to be made on the volumes' machine."""
+    return StoredSnapshot(
+        *(own.application, own.machine, name, now, own.machine),
+        generations={one.name: one.generation for one in own.volumes},
+        ids={one.name: one.id for one in own.volumes},
+        release=find_settled_release(image, own.application),
+        migrations=list_applied(image, own.application),
+    )
+
+
+async def read_current(client: e.Etcd, image: Image, application: str) -> tuple[Release, Deployment]:
+    """Return an application's current release and its description; empty ones without any. Raises WorkError."""
+    history = image.applications.get(application)
+    kv = (
+        await client.get(image.keys.release(application, history.current.number))
+        if history and history.current
+        else None
+    )
+    try:
+        release = decode_record(Release, kv.key, kv.value) if kv else Release()
+        return release, Deployment.from_json(release.description) or Deployment(application)
+    except (ValueError, VersionError) as error:
+        raise WorkError(f"the release of {application} cannot be read: {error}") from None
 
 
 @dataclass(frozen=True)
@@ -78,15 +121,58 @@ class Leader:
             log.warning("%s", error)
         raise WorkError(f"{self.engine.image.host_name(machine)} is not in the cluster's network: run site.yml")
 
+    async def request(self, machine: str, *calls: Call[Any]) -> MachineReport:
+        """Have a machine answer calls without an error, unless it is lost meanwhile."""
+        report = await self.watching(self.ask(machine, MachineRequest(calls)), lambda: self.lost(machine))
+        if report.failure:
+            host = self.engine.image.host_name(machine)
+            raise WorkError(f"{host}{' did not answer' * bool(report.unreachable)}: {report.failure}")
+        return report
+
+    async def call(self, machine: str, call: Call[T]) -> T:
+        """Return a machine's result of one call."""
+        return (await self.request(machine, call)).get(type(call))
+
     async def do(self, machine: str, tasks: Sequence[VolumeTask]) -> Sequence[VolumeReport]:
         """Have a machine carry out tasks, and return a report for each."""
-        if not tasks:
-            return ()
-        report = await self.ask(machine, MachineRequest.of(RunVolumeTasks(tuple(tasks))))
-        host = self.engine.image.host_name(machine)
-        if report.failure:
-            raise WorkError(f"{host}{' did not answer' * bool(report.unreachable)}: {report.failure}")
-        return report.get(RunVolumeTasks)
+        return await self.call(machine, RunVolumeTasks(tuple(tasks))) if tasks else ()
+
+    async def await_fence(self, machine: str) -> None:
+        """Return when a machine is present, or has surely stopped the units that must not run twice."""
+        engine = self.engine
+        while engine.image.is_gone(machine) and (seconds := engine.fenced_in(machine)):  # noqa: ASYNC110 (a deadline)
+            await asyncio.sleep(seconds)
+
+    async def fill(self, plan: RestorePlan, token: str) -> None:
+        """Make a plan's volumes, which nothing uses yet."""
+        parts, label = {one: plan.select(one) for one in plan.machines}, format_aside_label(time.time())
+        await run_together(
+            *(self.request(one, StageVolumes(own), InstallVolumes(own, token, label)) for one, own in parts.items())
+        )
+
+    async def amend(self, key: tuple[str, str], change: Callable[[StoredSnapshot], StoredSnapshot]) -> None:
+        """Change the record of a snapshot as it is now, if there is one; return when the engine knows of it."""
+        engine = self.engine
+        while (known := engine.image.snapshots.get(key)) and (new := change(known)) != known:
+            seen = engine.revision
+            revision = await write_records(self.etcd, engine.image, guards=[engine.guard], snapshots=[new])
+            await engine.changed_since(revision - 1 if revision else seen)
+
+    async def rescue(self, copy: StoredSnapshot) -> None:
+        """Set aside, as volumes, what may be nowhere but in a standby copy, before that is replaced or removed."""
+        if not (names := copy.list_orphans(self.engine.image.volumes.values())):
+            return
+        label = format_aside_label(copy.time)
+        kept = Volume("", copy.machine, copy.application, used=True, label=label)
+        volumes = [replace(kept, name=f"{name}.{label}", copy_of=name) for name in names]
+        new = (one for one in volumes if one.key not in self.engine.image.volumes)
+        filled = tuple(RestoredVolume(one, SavedVolume(one.copy_of, copy.machine), in_pool=True) for one in new)
+        await self.fill(RestorePlan(STANDBY, copy.application, filled, snapshot=copy.name), copy.name)
+        await record_volumes(self.etcd, self.engine.keys, volumes)
+        if len(names) == len(copy.generations):  # it may be damaged, so the next copy must not build on it
+            await self.do(copy.machine, [VolumeTask(DROP_SNAPSHOTS, copy.application)])
+            await self.store([StoredSnapshot(copy.application, copy.machine)])
+        await self.amend(copy.key, lambda one: reduce(StoredSnapshot.without, names, one))
 
     def snapshot(self, machine: str, application: str) -> StoredSnapshot:
         """Return the record of a machine's snapshot, or an empty one."""
@@ -111,21 +197,27 @@ class Leader:
         :param then: what the target does with the snapshot
         """
         name, stored = own.application, self.engine.image.snapshots
+        for machine in (own.machine, target):
+            await self.rescue(self.snapshot(machine, name))
         # first, so that what an interrupted copy leaves is removed one day
         await self.store(self.snapshot(one, name) for one in (own.machine, target))
         keep = tuple(sorted({one.name for one in stored.values() if one.application == name and one.name}))
-        number = int(keep[-1].partition("-")[0]) + 1 if keep else 1
+        number = max(
+            int(keep[-1].partition("-")[0]) + 1 if keep else 0, int(time.time())
+        )  # also after a restore of etcd
         # a port for each application, from the end at which machines hand out least
         port = REPLICA_PORTS[1] - sorted({one.application for one in stored.values()}).index(name)
         task = VolumeTask("", name, token=token, port=port, password=secrets.token_hex(16), final=bool(token))
         snapshot = f"{number:010d}-{secrets.token_hex(4)}"
         task = replace(task, units=units, volumes=generations(own.volumes), snapshot=snapshot, keep=keep)
+        task = replace(task, content=(content := describe_snapshot(self.engine.image, own, snapshot, time.time())))
         send = replace(task, action=SEND_SNAPSHOT, peer=await self.address(target))
         receive = replace(task, action=RECEIVE_SNAPSHOT, peer=await self.address(own.machine))
-        begun, more = time.time(), [replace(then, snapshot=snapshot)] if then else []
-        await _both(self.do(own.machine, [send]), self.do(target, [receive, *more]))
-        held = {one.name: one.generation for one in own.volumes}
-        new = [StoredSnapshot(name, one, snapshot, begun, own.machine, held) for one in (own.machine, target)]
+        more = [replace(then, snapshot=snapshot)] if then else []
+        await run_together(self.do(own.machine, [send]), self.do(target, [receive, *more]))
+        before = self.snapshot(target, name)
+        obstacle = before.obstacle if before.is_copy and before.release == content.release else UNCHECKED
+        new = [content, replace(content, machine=target, obstacle=obstacle, warning=before.warning)]
         # nothing keeps other copies up to date from now on
         others = (one for one in self.engine.image.snapshots.values() if one.application == name and one.name)
         await self.store(
@@ -133,15 +225,18 @@ class Leader:
         )
 
 
-async def _both(*works: Awaitable[object]) -> None:
-    """Wait for both ends of a copy. When one fails, the other mostly does too, and either may have the reason."""
+async def run_together(*works: Awaitable[T]) -> list[T]:
+    """Return the results of work on several machines. Raises WorkError as soon as one has failed.
+
+    When one end of a copy fails, the other mostly does too, and either may have the reason.
+    """
     tasks = [asyncio.ensure_future(work) for work in works]
     try:
-        _done, pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
-        if pending:
+        if tasks and (pending := (await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION))[1]):
             await asyncio.wait(pending, timeout=1.0)
         if errors := [error for task in tasks if task.done() and (error := task.exception())]:
             raise WorkError("; ".join(map(str, errors)))
+        return [task.result() for task in tasks]
     finally:
         for task in tasks:
             task.cancel()

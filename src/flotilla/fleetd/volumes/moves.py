@@ -7,7 +7,7 @@
 The record on the source counts until one transaction replaces it with that on the target. Whatever fails before, the
 data on the source are untouched, and their units start there again.
 
-A failover and a restore on another machine are moves whose data have another ``origin``. A move within one machine
+A failover is a move whose data have another ``origin``, the standby copy. A move within one machine
 brings volumes into its pool, the file system with snapshots.
 """
 
@@ -24,18 +24,18 @@ from typing import TypeVar
 
 from ... import etcd as e
 from ...common.machine_requests import (
-    BEFORE_MOVE,
     ENTER_POOL,
-    EXPECT_RESTORE,
     MARK,
     PROMOTE,
     RECEIVE,
+    RUN_COMMAND,
     SERVE,
     VolumeReport,
     VolumeTask,
 )
-from ...common.volumes import BACKUP, StoredSnapshot, Volume, covers, outermost, time_text
+from ...common.volumes import StoredSnapshot, Volume, covers, outermost, time_text
 from .leader import Leader, WorkError, generations
+from .migrations import list_undone
 from .store import aborted, moved, write_records
 from .users import Protected, Users
 
@@ -56,7 +56,7 @@ class Move:
         first = self._group()[0]
         self._source, self._target, self._origin = first.machine, first.target, first.origin
         self._is_failover = bool(first.origin) and not first.stopped
-        """Whether the cluster has begun it, and no person."""
+        """Whether it was begun as its machine is gone, and not for a fault."""
 
     def _group(self) -> list[Volume]:
         return [one for _key, one in sorted(self._engine.image.volumes.items()) if one.token == self._token]
@@ -89,7 +89,7 @@ class Move:
         group, stored = self._group(), self._engine.image.snapshots.values()
         next_generations = {one.name: one.generation + 1 for one in group}
         last = [one for one in stored if group and one.machine in (self._source, self._target) and one.is_of(group)]
-        turned = [replace(one, source=self._target, generations=next_generations) for one in last]
+        turned = [replace(one, source=self._target, generations=next_generations, obstacle="") for one in last]
         await self._write(lambda group: moved(group, keeps_copy=not turned), remove=True, snapshots=turned)
 
     async def _catch_up(self) -> Sequence[VolumeReport]:
@@ -108,7 +108,7 @@ class Move:
         commands = {name: text for name in users.of(self._group()) if (text := users.units[name].mark("BeforeMove"))}
         for name, command in commands.items():
             try:
-                await self._do(self._source, [VolumeTask(BEFORE_MOVE, name, command=command)])
+                await self._do(self._source, [VolumeTask(RUN_COMMAND, name, command=command)])
             except WorkError as error:  # a machine that is lost ends the next copy, too
                 log.warning("move %s: before_move of %s has failed: %s", self._token, name, error)
         return bool(commands)
@@ -123,30 +123,25 @@ class Move:
 
     async def _recover(self) -> None:
         """The target is made ready while the source's fence takes its time."""
-        image, loss = self._engine.image, ""
-        if self._origin == BACKUP:
-            users = Users(image)
-            tasks = [
-                VolumeTask(EXPECT_RESTORE, one.name, one.generation + 1, self._token, source=one.until, units=(saver,))
-                for one in self._group()
-                if (saver := users.status(one).saved_by)
-            ]
-            await self._do(self._target, tasks)
-        else:
-            own = self._protected()
-            copy = self._leader.snapshot(self._target, own.application)
-            if not copy.can_replace(own.volumes):
-                raise WorkError("its standby copy has other volumes")
-            await self._do(self._target, [replace(self._promotion(own), snapshot=copy.name)])
-            loss = (
-                f"has started on {image.host_name(self._target)} with its standby copy of {time_text(copy.time)};"
-                f" what it has written on {image.host_name(self._source)} since is kept there, as VOLUME.aside-*"
-            )
+        image, own = self._engine.image, self._protected()
+        copy = self._leader.snapshot(self._target, own.application)
+        if not copy.can_replace(own.volumes):
+            raise WorkError("its standby copy has other volumes")
+        await self._do(self._target, [replace(self._promotion(own), snapshot=copy.name)])
+        loss = (
+            f"has started on {image.host_name(self._target)} with its standby copy of {time_text(copy.time)};"
+            f" what it has written on {image.host_name(self._source)} since is kept there, as VOLUME.aside-*"
+        )
         await self._watching(self._until_stopped())
-        await self._watching(self._until_fenced())
+        await self._watching(self._leader.await_fence(self._source))
         self._check_group()
         is_absent = [e.if_create(image.keys.presence(self._source), 0)] * self._is_failover
-        await self._write(lambda group: moved(group, time.time(), loss), remove=True, guards=is_absent)
+        undone = list_undone(image, own.application, copy.migrations)
+        await self._write(
+            lambda group: [replace(one, undone=undone) for one in moved(group, time.time(), loss)],
+            remove=True,
+            guards=is_absent,
+        )
 
     def _protected(self) -> Protected:
         group = self._group()
@@ -156,7 +151,8 @@ class Move:
 
     def _promotion(self, own: Protected) -> VolumeTask:
         volumes = {one.name: one.generation + 1 for one in own.volumes}
-        return VolumeTask(PROMOTE, own.application, token=self._token, volumes=volumes)
+        content = StoredSnapshot(own.application, self._target, ids={one.name: one.id for one in own.volumes})
+        return VolumeTask(PROMOTE, own.application, token=self._token, volumes=volumes, content=content)
 
     async def _write(
         self,
@@ -192,11 +188,6 @@ class Move:
 
     async def _do(self, machine: str, tasks: Sequence[VolumeTask]) -> Sequence[VolumeReport]:
         return await self._watching(self._leader.do(machine, tasks))
-
-    async def _until_fenced(self) -> None:
-        engine = self._engine
-        while engine.image.is_gone(self._source) and (seconds := engine.fenced_in(self._source)):  # noqa: ASYNC110 (a deadline)
-            await asyncio.sleep(seconds)
 
     def _running(self, names: Sequence[str]) -> list[str]:
         """A job that has run to completion keeps its assignment, and runs no more."""
@@ -254,7 +245,6 @@ class Move:
                 port=one.port,
                 size=one.size,
                 since=one.since,
-                backups=one.backups,
                 old_copies=old_copies,
             )
             for one in served

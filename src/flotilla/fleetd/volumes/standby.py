@@ -12,18 +12,19 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 
-from ...common.image_names import kept_name
-from ...common.machine_calls import InspectImages, ProvideImages
-from ...common.machine_requests import CHECK, DROP_SNAPSHOTS, ENTER_POOL, MachineRequest, VolumeTask
+from ...common.machine_requests import CHECK, DROP_SNAPSHOTS, ENTER_POOL, VolumeTask
 from ...common.unit.faults import DISK, KINDS, NETWORK, SYSTEMD
 from ...common.unit.file import requirements, runs_once
-from ...common.volumes import STANDBY, MovePlan, StoredSnapshot
+from ...common.volumes import STANDBY, UNCHECKED, MovePlan, StoredSnapshot
 from ..cluster.model import LAUNCHED
 from ..engine.healing import widespread
 from ..engine.host import counted
 from ..engine.image import Image
 from .leader import Leader, WorkError, generations
-from .store import moving, write_records
+from .migrations import find_settled_release
+from .readiness import Readiness
+from .status import shares_zone
+from .store import aborted, moving, write_records
 from .users import Protected, RefusedError, Users
 
 log = logging.getLogger(__name__)
@@ -32,13 +33,22 @@ log = logging.getLogger(__name__)
 PATIENCE = 300.0
 #: Seconds beyond two intervals after which a copy is overdue, and for which the leader has to see it so.
 OVERDUE = 30.0
+#: Failed copies to a machine after which another one is tried, and how many machines are asked whether they fit.
+TRIES, CANDIDATES = 4, 5
 #: Seconds until units are stopped once more for a move into the pool that has failed.
 POOL_RETRY = 3600.0
+#: The least seconds that a machine whose disk fails has for a last copy.
+LAST_COPY_SECONDS = 45.0
 
 
 def may_fail_over(own: Protected, users: Users, image: Image) -> bool:
     """Whether the cluster may start an application from its standby copy without asking anybody."""
-    if not image.is_gone(own.machine) or own.machine in image.draining or own.error or not own.copy or own.copy.late:
+    if (
+        not image.is_gone(own.machine)
+        or own.machine in image.draining
+        or own.error
+        or not (own.copy and own.copy.is_fit)
+    ):
         return False
     # what counts is what the machine was told
     told = ((name, image.assigns.get((own.machine, name))) for name in users.of(own.volumes))
@@ -60,11 +70,13 @@ def fault_of(own: Protected, users: Users, image: Image) -> str:
 
 
 def is_overdue(own: Protected, now: float) -> bool:
-    return own.copy is not None and not own.copy.late and now > own.copy.time + 2 * own.seconds + OVERDUE
+    """Whether a copy is too old for a failover. It does not age while the services are stopped for a move."""
+    is_aging = not any(one.stopped for one in own.volumes)
+    return own.copy is not None and not own.copy.late and is_aging and now > own.copy.time + 2 * own.seconds + OVERDUE
 
 
-def choose_standby(own: Protected, users: Users, image: Image, now: float, drained: float) -> str:
-    """Return the id of the machine that gets the next copy. Raises :class:`~.leader.WorkError`.
+def rank_standbys(own: Protected, users: Users, image: Image, now: float, drained: float) -> list[str]:
+    """Return the ids of the machines that may get the next copy, the best first. Raises :class:`~.leader.WorkError`.
 
     :param drained: seconds for which the machine with the copy has been drained
     """
@@ -73,25 +85,31 @@ def choose_standby(own: Protected, users: Users, image: Image, now: float, drain
     refusals = users.refusals(own.volumes)
     fitting = [machine for machine, why in refusals.items() if not why]
     if own.copy and own.copy.machine in image.draining.keys() & refusals and (drained < PATIENCE or not fitting):
-        return own.copy.machine
+        return [own.copy.machine]
     if not fitting:
         raise WorkError(f"no other machine could run it: {counted(refusals.values()) or 'add one'}")
     # one that has a snapshot needs only what has changed since
     having = {one.machine: one.name for one in image.snapshots.values() if one.application == own.application}
-    return max(fitting, key=lambda machine: (machine in having, having.get(machine, "")))
+    ranks = {one: (not shares_zone(image, own.machine, one), one in having, having.get(one, "")) for one in fitting}
+    return sorted(fitting, key=ranks.__getitem__, reverse=True)
+
+
+def _asks_for_standby(application: str, users: Users) -> bool:
+    return any(one.needs.standby for one in users.units.values() if one.application == application)
 
 
 def needless(users: Users, image: Image) -> Iterator[StoredSnapshot]:
-    """Yield the snapshots on present machines that can go. One that may be the last copy of data stays."""
+    """Yield the snapshots on present machines that can go. They outlive their application, as volumes do."""
     for one in image.snapshots.values() if not image.broken else ():
         own, application = users.protected.get(one.application), image.applications.get(one.application)
         is_moving = any(volume.token and volume.application == one.application for volume in image.volumes.values())
         if image.is_gone(one.machine) or is_moving or (application and application.active):
             continue
         if own is None:
-            if not image.is_gone(one.source) or all(
-                (one.source, name) not in image.volumes for name in one.generations
-            ):
+            copies = (other for other in image.snapshots.values() if other.application == one.application)
+            is_given_up = application and application.current and not _asks_for_standby(one.application, users)
+            is_empty = not one.generations or not any(other.is_copy and other.generations for other in copies)
+            if is_empty or (is_given_up and not image.is_gone(one.source)):
                 yield one
             continue
         needed = (own.machine, own.copy.machine) if own.copy else ()
@@ -102,8 +120,12 @@ def needless(users: Users, image: Image) -> Iterator[StoredSnapshot]:
 class Standbys:
     """Each method is a piece of the leader's work, which looks at the registry anew. They raise EtcdError."""
 
-    def __init__(self, leader: Leader) -> None:
-        self._leader, self._engine = leader, leader.engine
+    def __init__(self, leader: Leader, readiness: Readiness) -> None:
+        self._leader, self._engine, self._readiness = leader, leader.engine, readiness
+        self._chosen_at: dict[str, float] = {}
+        """When the standby machine of each application was last chosen, in seconds since the epoch."""
+        self._failed: dict[tuple[str, str], int] = {}
+        """How many copies in a row have failed, by machine and application."""
         self._took: dict[str, float] = {}
         """Seconds that the last copy of each application has taken."""
         self._stopped_at: dict[str, float] = {}
@@ -115,9 +137,15 @@ class Standbys:
 
     def due_at(self, own: Protected) -> float:
         """When the next copy has to begin, so that it arrives within the interval; in seconds since the epoch."""
-        early = min(1.5 * self._took.get(own.application, 0.0), own.seconds / 2)
-        is_ahead = own.copy is not None and own.copy.time > time.time()  # by an earlier leader's clock
-        return own.copy.time + own.seconds - early if own.copy and own.copy.is_of(own.volumes) and not is_ahead else 0.0
+        name, copy, image = own.application, own.copy, self._engine.image
+        # one that is ahead was made by an earlier leader's clock
+        if copy is None or copy.late or not copy.is_of(own.volumes) or copy.time > time.time():
+            return 0.0
+        if find_settled_release(image, name) not in ("", copy.release):
+            return 0.0
+        due = copy.time + own.seconds - min(1.5 * self._took.get(name, 0.0), own.seconds / 2)
+        has_problem = copy.obstacle not in ("", UNCHECKED) or copy.warning
+        return min(due, self._chosen_at.get(name, 0.0) + PATIENCE) if has_problem else due
 
     def _drained(self, own: Protected) -> float:
         if not own.copy or own.copy.machine not in self._engine.image.draining:
@@ -130,6 +158,19 @@ class Standbys:
         own = users.protected.get(application)
         return users, own if own and not any(one.token for one in own.volumes) else None
 
+    async def _choose(self, own: Protected, users: Users) -> str:
+        """Return the best machine that passes its check. If none does, the data are at least copied to the first."""
+        name, copy = own.application, own.copy
+        self._chosen_at[name] = time.time()
+        ranked = rank_standbys(own, users, self._engine.image, time.time(), self._drained(own))
+        ranked.sort(key=lambda one: self._failed.get((one, name), 0) // TRIES)
+        for machine in ranked[:CANDIDATES] if ranked[1:] else ():
+            if copy and machine == copy.machine and copy.obstacle in ("", UNCHECKED):
+                return machine
+            if not (await self._readiness.ask(machine, [own], users))[name].obstacle:
+                return machine
+        return ranked[0]
+
     async def copy(self, application: str) -> bool:
         """Bring an application's standby copy up to date, or record why not. Returns whether it has not failed."""
         users, own = self._look(application)
@@ -140,11 +181,13 @@ class Standbys:
             await self._leader.store([replace(here, error="")])
             if own.error:
                 raise WorkError(own.error)
-            target = choose_standby(own, users, self._engine.image, time.time(), self._drained(own))
+            target = await self._choose(own, users)
             is_in_pool = (here.is_of(own.volumes) and not here.error) or await self._enter_pool(own)
             if is_in_pool:
+                self._failed[target, application] = self._failed.get((target, application), 0) + 1
                 work = self._leader.send_snapshot(own, target, users.of(own.volumes))
                 await self._leader.watching(work, lambda: self._objection(own, target))
+                del self._failed[target, application]
                 self._took[application] = time.monotonic() - begun
         except WorkError as error:
             if not self._objection(own):
@@ -204,7 +247,7 @@ class Standbys:
         # an attempt has failed if the volumes are still here
         tried = self._attempts.setdefault((application, own.machine), {})
         origin = "" if kind != NETWORK and "" not in tried else STANDBY
-        if origin and (own.copy.late or time.monotonic() < tried.get(origin, -PATIENCE) + PATIENCE):
+        if origin and (not own.copy.is_fit or time.monotonic() < tried.get(origin, -PATIENCE) + PATIENCE):
             return
         try:
             if await self._begin(users.plan_move(own.volumes[0], own.copy.machine, origin), True, origin):
@@ -213,12 +256,22 @@ class Standbys:
             here = self._leader.snapshot(own.machine, application)
             await self._leader.store([replace(here, error=f"it stays on a machine with a fault: {error}")])
 
+    async def limit_last_copy(self, application: str, token: str) -> None:
+        """End the move with this token if it waits for a disk that fails, so that the standby copy is used."""
+        await asyncio.sleep(max(LAST_COPY_SECONDS, 3 * self._took.get(application, 0.0)))
+        image = self._engine.image
+        if group := [one for one in image.volumes.values() if one.token == token]:
+            self._attempts.setdefault((application, group[0].machine), {})[""] = time.monotonic()
+            records = aborted(group, "its disk has given no last copy")
+            await write_records(self._leader.etcd, image, records, guards=[self._engine.guard])
+
     async def mark_late(self, application: str) -> None:
         """After a power cut or a loss of quorum any copy is overdue for a moment, although nothing was written."""
         await asyncio.sleep(OVERDUE)
         own = Users(self._engine.image).protected.get(application)
         if own and own.copy and is_overdue(own, time.time()) and not self._engine.image.is_gone(own.machine):
-            await self._leader.store([replace(own.copy, late=True)])
+            name = own.copy.name
+            await self._leader.amend(own.copy.key, lambda one: replace(one, late=True) if one.name == name else one)
 
     async def drop(self, snapshot: StoredSnapshot) -> None:
         """Remove a snapshot, unless its volumes have lost their data meanwhile, as only their machine can tell."""
@@ -227,14 +280,6 @@ class Standbys:
         checks = [VolumeTask(CHECK, one.name, one.generation) for one in volumes if one.used]
         await self._leader.do(snapshot.source, checks)
         if snapshot in needless(Users(self._engine.image), self._engine.image):
+            await self._leader.rescue(snapshot)
             await self._leader.do(snapshot.machine, [VolumeTask(DROP_SNAPSHOTS, snapshot.application)])
             await self._leader.store(gone=[snapshot])
-
-    async def pull(self, machine: str, images: tuple[str, ...]) -> None:
-        """Have the images on a standby machine, so that a failover needs no registry."""
-        both = tuple({name: None for one in images for name in (one, kept_name(one))})
-        having = (await self._leader.ask(machine, MachineRequest.of(InspectImages(both)))).get(InspectImages)
-        missing = [one for one in images if one not in having and kept_name(one) not in having]
-        request = MachineRequest.of(ProvideImages(tuple(missing)))
-        if missing and (failure := (await self._leader.ask(machine, request)).failure):
-            log.warning("the standby machine %s: %s", machine, failure)

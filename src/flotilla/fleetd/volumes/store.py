@@ -10,28 +10,41 @@ import asyncio
 import logging
 import secrets
 import time
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace
 
 from ... import etcd as e
+from ...common.data_calls import ListData
 from ...common.machine_calls import RemoveVolume, RunVolumeTasks
-from ...common.machine_requests import DISCARD, INSPECT, KEEP_ASIDE, MachineReport, MachineRequest, VolumeTask
+from ...common.machine_requests import (
+    CHECK,
+    DISCARD,
+    INSPECT,
+    KEEP_ASIDE,
+    MachineReport,
+    MachineRequest,
+    VolumeTask,
+)
 from ...common.volumes import (
     ASIDE,
     OLD,
     OLD_COPY_SECONDS,
+    STANDBY,
     MovePlan,
     MoveRequest,
     StoredSnapshot,
     Volume,
     VolumeStatus,
+    format_aside_label,
     is_folder,
     old_copy_name,
 )
 from ..cluster.keys import Keys
 from ..cluster.model import encode_record
 from ..engine.image import Image
+from . import inventory
+from .status import Statuses
 from .users import RefusedError, Users
 
 log = logging.getLogger(__name__)
@@ -40,10 +53,13 @@ log = logging.getLogger(__name__)
 LAST_COPY_SECONDS = 120.0
 #: Seconds after which that copy is given up if etcd does not answer, or the standby machine cannot take the units.
 REFUSED_SECONDS = 15.0
+#: How many machines take their inventory at a time, and how many records are written in one transaction.
+AT_ONCE = 32
+
 Ask = Callable[[str, MachineRequest], Awaitable[MachineReport]]
 _KINDS = (
     *("unit", "target", "assign", "state", "presence", "metadata"),
-    *("drain", "application", "backup", "volume", "snapshot"),
+    *("drain", "application", "protection", "volume", "found", "snapshot"),
 )
 
 
@@ -54,16 +70,21 @@ async def write_records(
     gone: Sequence[Volume] = (),
     guards: Iterable[e.Json] = (),
     snapshots: Iterable[StoredSnapshot] = (),
+    more: Iterable[e.Json] = (),
 ) -> int:
     """Write and remove records together, if none of them has changed since the image was read.
 
     Returns etcd's revision; 0 if one has changed, or a guard is false.
+
+    :param more: further operations of the transaction
     """
     keys = image.keys
     operations = {keys.volume(*one.key): e.op_delete(keys.volume(*one.key)) for one in gone}
     operations |= {keys.volume(*one.key): e.op_put(keys.volume(*one.key), encode_record(one)) for one in new}
     operations |= {keys.snapshot(*one.key): e.op_put(keys.snapshot(*one.key), encode_record(one)) for one in snapshots}
-    result = await client.txn([*guards, *(e.if_mod(key, image.mod(key)) for key in operations)], [*operations.values()])
+    result = await client.txn(
+        [*guards, *(e.if_mod(key, image.mod(key)) for key in operations)], [*operations.values(), *more]
+    )
     return result.revision if result.succeeded else 0
 
 
@@ -78,6 +99,8 @@ def merge_record(known: Volume | None, volume: Volume) -> Volume:
         used=volume.used,
         size=volume.size,
         kept_until=volume.kept_until,
+        copy_of=volume.copy_of,
+        label=volume.label,
     )
 
 
@@ -101,22 +124,18 @@ async def clear_leftover(client: e.Etcd, image: Image, ask: Ask, volume: Volume,
     is_in_use = (machine, volume.name) in image.volumes
     action = KEEP_ASIDE if token.startswith(ASIDE) and not is_in_use else DISCARD
     task = VolumeTask(action, volume.name, 0 if is_in_use else volume.generation, token.removeprefix(OLD))
+    task = replace(task, record=volume.identity)
     if token.startswith(OLD) and not is_folder(volume.name):
         task = replace(task, keep_as=old_copy_name(volume.name, task.token))
     report = await ask(machine, MachineRequest.of(RunVolumeTasks((task,))))
     until = int(time.time()) + OLD_COPY_SECONDS if task.keep_as else 0
-    kept = (
-        Volume(one.name, machine, volume.application, used=True, size=one.size, kept_until=until)
-        for one in report.get(RunVolumeTasks)
-        if one.exists
-    )
+    copy = Volume("", machine, volume.application, used=True, kept_until=until, copy_of=volume.name, label=token)
+    kept = (replace(copy, name=one.name, size=one.size) for one in report.get(RunVolumeTasks) if one.exists)
     await record_volumes(client, image.keys, kept)
     return report.failure
 
 
-def moving(
-    plan: MovePlan, stopped: bool = False, origin: str = "", until: str = "", for_drain: bool = False
-) -> list[Volume]:
+def moving(plan: MovePlan, stopped: bool = False, origin: str = "", for_drain: bool = False) -> list[Volume]:
     """Return the records with which a move begins."""
     token = secrets.token_hex(8)
     return [
@@ -127,7 +146,6 @@ def moving(
             stopped=stopped,
             error="",
             origin=origin,
-            until=until,
             for_drain=for_drain,
         )
         for one in plan.volumes
@@ -140,17 +158,64 @@ class VolumeStore:
     def __init__(self, client: e.Etcd, keys: Keys, ask: Ask) -> None:
         self._etcd, self._keys, self._ask = client, keys, ask
 
-    async def _image(self, kinds: Sequence[str] = _KINDS) -> Image:
+    async def read_image(self, kinds: Sequence[str] = _KINDS) -> Image:
+        """Return the records that concern data, or those of some kinds."""
         prefixes = [*map(self._keys.all, kinds), self._keys.notices]
         result = await self._etcd.txn([], [e.op_get(prefix, e.prefix_end(prefix)) for prefix in prefixes])
         return Image(self._keys, (kv for kvs in result.ranges for kv in kvs))
 
     async def statuses(self) -> list[VolumeStatus]:
-        """Return all volumes, by name and machine; the old copies that moves have left come last."""
-        image = await self._image()
-        users = Users(image)
-        found = map(users.status, image.volumes.values())
-        return sorted(found, key=lambda one: (bool(one.volume.kept_until), one.volume.name, one.host))
+        """Return all data as they were last reported."""
+        return Statuses(await self.read_image()).list_all()
+
+    async def take_inventory(self, machines: Collection[str] = (), measure: bool = False) -> dict[str, str]:
+        """Ask these machines, or all that are present, what they have, and correct the records by that.
+
+        Returns the machines that have to be asked again, each with its failure; with "" if it was only too early.
+
+        :param measure: whether they also count the sizes
+        """
+        before, limit = await self.read_image(), asyncio.Semaphore(AT_ONCE)
+
+        async def ask(machine: str) -> tuple[str, MachineReport]:
+            async with limit:
+                return machine, await self._ask(
+                    machine, MachineRequest.of(ListData(inventory.list_folders(before, machine), measure))
+                )
+
+        reports = dict(await asyncio.gather(*(ask(one) for one in before.presence if one in (machines or [one]))))
+        again = {one: f"{before.host_name(one)}: {report.failure}" for one, report in reports.items() if report.failure}
+        users = Users(image := await self.read_image())
+        changed = inventory.list_changed(before, image)
+        for machine in sorted(reports.keys() - again.keys()):
+            found = inventory.reconcile(image, users, machine, reports[machine].get(ListData), changed, time.time())
+            if not await self._correct(image, machine, found) or not found.is_complete:
+                again[machine] = ""
+            if found.new or found.gone:
+                own = {one.name for one in (*found.new, *found.gone)}
+                users, earlier = Users(newer := await self.read_image()), image
+                image, changed = newer, changed | (inventory.list_changed(earlier, newer) - own)
+        return again
+
+    async def _correct(self, image: Image, machine: str, found: inventory.Corrections) -> bool:
+        """Write corrections. Returns False if a record has changed meanwhile."""
+        keys, wanted = self._keys, {one.key: one for one in found.found}
+        gone = [e.op_delete(keys.found(*key)) for key in image.found if key[0] == machine and key not in wanted]
+        new = [
+            e.op_put(keys.found(*key), encode_record(one)) for key, one in wanted.items() if image.found.get(key) != one
+        ]
+        await e.write(self._etcd, [*gone, *new])
+        names, revisions = sorted({one.name for one in (*found.new, *found.gone)}), []
+        for some in (names[start : start + AT_ONCE] for start in range(0, len(names), AT_ONCE)):
+            new_records, old_records = (
+                [one for one in records if one.name in some] for records in (found.new, found.gone)
+            )
+            revisions.append(await write_records(self._etcd, image, new_records, old_records))
+        revisions += [await write_records(self._etcd, image, snapshots=[one]) for one in found.snapshots]
+        tasks = tuple(VolumeTask(CHECK, one.name, one.generation, record=one.identity) for one in found.unmarked)
+        return all(revisions) and not (
+            tasks and (await self._ask(machine, MachineRequest.of(RunVolumeTasks(tasks)))).failure
+        )
 
     async def record(self, volume: Volume) -> None:
         await record_volumes(self._etcd, self._keys, [volume])
@@ -158,23 +223,23 @@ class VolumeStore:
     async def move(self, request: MoveRequest) -> MovePlan:
         """Begin a move, which the leader carries out. One that is under way already is returned as it is."""
         while True:
-            image = await self._image()
+            image = await self.read_image()
             users, volume = Users(image), _known(image, request.machine, request.name)
-            if volume.target and request.target in ("", volume.target) and request.origin == volume.origin:
+            if volume.target and request.target in ("", volume.target):
                 group = tuple(one for one in image.volumes.values() if one.token == volume.token)
                 return MovePlan(group, users.of(group), volume.target, image.host_name(volume.target))
-            plan = users.plan_move(volume, request.target, request.origin)
+            plan = users.plan_move(volume, request.target)
             if request.dry_run:
                 return plan
             for_drain = volume.for_drain and volume.machine in image.draining
-            records = moving(plan, bool(request.origin), request.origin, request.until, for_drain)
+            records = moving(plan, for_drain=for_drain)
             if await write_records(self._etcd, image, records):
                 return replace(plan, volumes=tuple(records))
 
     async def cancel(self, machine: str, name: str) -> None:
         """End a volume's move, if it has one. Its units start again where they were."""
         while True:
-            image = await self._image(["volume"])
+            image = await self.read_image(["volume"])
             token = _known(image, machine, name).token
             group = [one for one in image.volumes.values() if token and one.token == token]
             if not group or await write_records(self._etcd, image, aborted(group, "the move was cancelled")):
@@ -185,7 +250,7 @@ class VolumeStore:
 
         :param others: ids of machines that are about to be drained, too
         """
-        while not (image := await self._image()).is_gone(machine):
+        while not (image := await self.read_image()).is_gone(machine):
             if coming := [one.name for one in image.volumes.values() if one.target == machine]:
                 hint = f"wait for that, or end it with 'flotilla volume move --cancel {coming[0]}'"
                 raise RefusedError(f"{coming[0]} is moving to {image.host_name(machine)}: {hint}")
@@ -201,12 +266,12 @@ class VolumeStore:
     async def switch_over(self, machine: str) -> None:
         """Begin the moves of a machine's applications to their standbys, as before a reboot; other units stop."""
         while True:
-            image = await self._image(["snapshot", "volume"])
+            image = await self.read_image(["snapshot", "volume"])
             here = (one for one in image.volumes.values() if one.machine == machine)
             if failed := next((one for one in here if one.for_drain and not one.token), None):
                 await write_records(self._etcd, image, [replace(failed, for_drain=False)])
                 continue
-            plans = Users(image := await self._image()).plan_switchovers(machine) if image.snapshots else []
+            plans = Users(image := await self.read_image()).plan_switchovers(machine) if image.snapshots else []
             revisions = [await write_records(self._etcd, image, moving(plan)) for plan in plans]
             if all(revisions):
                 return
@@ -233,13 +298,18 @@ class VolumeStore:
         :param tried: the applications whose move has begun, to which it adds
         """
         listing = await self._etcd.prefix(prefix := self._keys.volume(machine))
-        image = await self._image()
+        image = await self.read_image()
         image.applications.clear()  # no release can hold a shutdown up
+        image.protections.clear()
         users, refusals = Users(image), []
         here = [one for one in users.protected.values() if one.machine == machine]
         for own in (one for one in here if one.application not in tried and not one.volumes[0].token):
             try:
-                if own.copy and own.copy.is_of(own.volumes) and not image.is_gone(own.copy.machine):
+                if (
+                    own.copy
+                    and own.copy.is_of(own.volumes)
+                    and not (own.copy.obstacle or image.is_gone(own.copy.machine))
+                ):
                     records = moving(users.plan_move(own.volumes[0], own.copy.machine), stopped=True)
                     if await write_records(self._etcd, image, records):
                         tried.add(own.application)
@@ -258,41 +328,57 @@ class VolumeStore:
                 pass
 
     async def remove(self, machine: str, name: str) -> None:
-        """Remove a volume with its record. Of a folder, or on a machine that is away, only the record goes."""
-        image = await self._image()
+        """Remove a volume with its record, or a standby copy. Of a folder, or a machine that is away, only the record.
+
+        A standby copy goes with the data, and stays if they were lost.
+        """
+        image = await self.read_image()
         volume = image.volumes.get((machine, name), Volume(name, machine))
+        for copy in (one for one in image.snapshots.values() if one.is_copy and one.machine == machine):
+            if name in (f"{original}.{STANDBY}" for original in copy.generations):
+                return await self._remove_copy(image, copy, name.removesuffix(f".{STANDBY}"))
         if volume.target:
             raise RefusedError(f"{name} is moving: wait for that, or end it with 'flotilla volume move --cancel'")
+        if lock := image.get_protection(volume.application).lock:
+            raise RefusedError(lock)
         # only this record knows of them, and a later volume of this name would take them for its data
         for other in (one for one in volume.leftovers if not image.is_gone(one)):
             if failure := await clear_leftover(self._etcd, image, self._ask, volume, other):
                 raise RefusedError(f"{image.host_name(other)} cannot give up its earlier copy of {name}: {failure}")
-        if not image.is_gone(machine):
-            await self._remove_data(image, volume)
-        while volume.key in image.volumes:
-            # else they would count as copies of the next volume that has this name here
-            copies = [
-                one.without(name)
-                for one in image.snapshots.values()
-                if one.source == machine and name in one.generations
-            ]
-            if await write_records(self._etcd, image, gone=[volume], snapshots=copies):
-                return
-            image = await self._image(["volume", "snapshot"])
+        was_lost = image.is_gone(machine) or await self._remove_data(image, volume)
+        while True:
+            copies = (one for one in image.snapshots.values() if one.source == machine and name in one.generations)
+            own = (one for one in copies if volume.key in image.volumes and one.ids.get(name, "") in ("", volume.id))
+            left = [one.orphan([name]) if was_lost else one.without(name) for one in own]
+            unlisted = [e.op_delete(self._keys.found(machine, name))]
+            if await write_records(self._etcd, image, gone=[volume], snapshots=left, more=unlisted):
+                return None
+            image = await self.read_image(["volume", "snapshot"])
 
-    async def _remove_data(self, image: Image, volume: Volume) -> None:
-        name, host = volume.name, image.host_name(volume.machine)
-        if units := Users(image).of([volume]):
+    async def _remove_copy(self, image: Image, copy: StoredSnapshot, name: str) -> None:
+        """Take a volume out of a standby copy. The leader removes the snapshots with the last one."""
+        own = Users(image).protected.get(copy.application)
+        if own and own.copy == copy and not image.is_gone(copy.machine) and name in (one.name for one in own.volumes):
+            raise RefusedError(f"{copy.application} needs this copy for a failover: first deploy it without standby")
+        if not await write_records(self._etcd, image, snapshots=[copy.without(name)]):
+            raise RefusedError(f"the standby copy of {copy.application} has changed meanwhile: try again")
+
+    async def _remove_data(self, image: Image, volume: Volume) -> bool:
+        """Remove a volume from its machine, and return whether its data had been lost before."""
+        name, host, users = volume.name, image.host_name(volume.machine), Users(image)
+        units, was_lost = users.of([volume]) or users.list_global_users(volume), volume.missing
+        if units or any(one.source == volume.machine and name in one.generations for one in image.snapshots.values()):
             report = await self._ask(volume.machine, MachineRequest.of(RunVolumeTasks((VolumeTask(INSPECT, name),))))
             if report.failure:
                 raise RefusedError(f"{host} cannot tell what {name} holds: {report.failure}")
+            (found,) = report.get(RunVolumeTasks)
             # what has lost its data may be told to begin anew
-            if not report.get(RunVolumeTasks)[0].empty or report.get(RunVolumeTasks)[0].writers:
+            if units and (not (found.empty or was_lost) or found.writers):
                 raise RefusedError(f"{name} is used by {', '.join(units)}: first remove that, or take the volume out")
-        if not is_folder(name):
-            report = await self._ask(volume.machine, MachineRequest.of(RemoveVolume(name)))
-            if report.failure:
-                raise RefusedError(f"{host}: {report.failure}")
+            was_lost = was_lost or not found.exists or bool(units)
+        if failure := (await self._ask(volume.machine, MachineRequest.of(RemoveVolume(name)))).failure:
+            raise RefusedError(f"{host}: {failure}")
+        return was_lost
 
 
 def _known(image: Image, machine: str, name: str) -> Volume:
@@ -311,7 +397,6 @@ def aborted(group: Iterable[Volume], error: str) -> list[Volume]:
             stopped=False,
             error=error,
             origin="",
-            until="",
             leftovers={**one.leftovers, one.target: one.token, one.machine: one.token},
         )
         for one in group
@@ -324,19 +409,20 @@ def moved(group: Iterable[Volume], now: float = 0.0, loss: str = "", keeps_copy:
     :param now: seconds since the epoch
     :param keeps_copy: whether the source keeps what was copied, too, for a while
     """
-    aside = ASIDE + time.strftime("%Y%m%dT%H%M%S", time.gmtime(now))
+    aside = format_aside_label(now)
     return [
-        Volume(
-            one.name,
-            one.target,
-            one.application,
-            one.generation + 1,
-            one.used,
-            one.size,
-            tuple(sorted({*one.previous, one.machine} - {one.target})),
+        replace(
+            one.identity,
+            machine=one.target,
+            generation=one.generation + 1,
+            used=one.used,
+            size=one.size,
+            previous=tuple(sorted({*one.previous, one.machine} - {one.target})),
             leftovers={**one.leftovers, one.machine: aside if one.origin else OLD * keeps_copy + one.token},
             loss=loss or one.loss,
             loss_time=int(now) if loss else one.loss_time,
+            kept_until=0,
+            undone=one.undone,
         )
         for one in group
     ]

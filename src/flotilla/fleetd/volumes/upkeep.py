@@ -2,13 +2,14 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The leader's work on volumes: moves, standby copies, confirming and measuring, and removing what is left."""
+"""The leader's work on volumes: moves, standby copies, inventories, and removing what is left."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import math
+import secrets
 import time
 from collections.abc import Callable, Coroutine, Hashable, Iterator
 from dataclasses import replace
@@ -19,13 +20,15 @@ from ... import etcd as e
 from ...common.machine_calls import RemoveVolume, RunVolumeTasks
 from ...common.machine_requests import INSPECT, MARK, MachineRequest, VolumeReport, VolumeTask
 from ...common.unit.faults import DISK
-from ...common.volumes import STANDBY_RETRY, VOLUME_NAME, Volume
+from ...common.volumes import STANDBY_RETRY, UNCHECKED, VOLUME_NAME, Volume
 from ..engine.engine import Engine
 from ..runtime.tasks import cancel_and_wait
+from .inventory import list_global_data
 from .leader import Leader, WorkError
 from .moves import Move
+from .readiness import CHECK_SECONDS, Readiness
 from .standby import OVERDUE, Standbys, fault_of, is_overdue, may_fail_over, needless
-from .store import Ask, clear_leftover, write_records
+from .store import Ask, VolumeStore, clear_leftover, write_records
 from .users import Key, Protected, Users
 
 log = logging.getLogger(__name__)
@@ -33,7 +36,7 @@ log = logging.getLogger(__name__)
 GATHER = 0.05  # least seconds between two looks at the registry
 RETRY_SECONDS = 30.0
 MEASURE_SECONDS = 3600.0
-LOSS_SECONDS = 86400.0  # for which what a failover has lost is a notice
+SETTLE_SECONDS = 10.0  # from a change to the inventory that follows it, which must not slow a start down
 Work = Callable[[], Coroutine[Any, Any, bool | None]]
 
 
@@ -43,7 +46,10 @@ class VolumeUpkeep:
     def __init__(self, engine: Engine, client: e.Etcd, ask: Ask) -> None:
         self._engine, self._etcd, self._ask = engine, client, ask
         self._leader = Leader(engine, client, ask)
-        self._standbys = Standbys(self._leader)
+        self._readiness = Readiness(self._leader)
+        self._standbys = Standbys(self._leader, self._readiness)
+        self._inventories: dict[str, set[object]] = {}
+        """By machine, what the records said of it when it last told what it has."""
         self._next_look = math.inf
         """When a standby or an old copy needs attention although nothing has changed (monotonic)."""
         self._rests: dict[Hashable, float] = {}
@@ -52,6 +58,8 @@ class VolumeUpkeep:
     async def run(self) -> None:
         """Work until it is cancelled, which the engine does when it stops leading."""
         running: dict[Hashable, asyncio.Task[None]] = {}
+        self._inventories.clear()
+        self._rests["measure"] = time.monotonic() + MEASURE_SECONDS
         try:
             while True:
                 revision, now = self._engine.revision, time.monotonic()
@@ -96,6 +104,7 @@ class VolumeUpkeep:
         if users and has_standby:
             yield from self._standby_work(users)
         yield from self._list_written_work()
+        yield from self._list_inventory_work()
         for key, volume in list(image.volumes.items()):
             if volume.token:
                 yield volume.token, volume.token, 1.0, partial(self._move, volume.token)
@@ -107,10 +116,39 @@ class VolumeUpkeep:
                 continue
             if volume.kept_until and users:
                 yield from self._old_copy_work(volume, users)
-            if volume.used or users is None:
-                yield ("measure", volume.machine), key, MEASURE_SECONDS, partial(self._measure, key)
-            elif (started := self._started(users, volume)) is not None:
+            if users and not volume.used and (started := self._started(users, volume)) is not None:
                 yield key, (key, started), RETRY_SECONDS, partial(self._confirm, volume, bool(started))
+
+    def _list_changed_machines(self) -> dict[str, set[object]]:
+        """Return the machines that have come, or whose records have changed, since their last inventory."""
+        image, shared = self._engine.image, list_global_data(self._engine.image)
+        known: dict[str, set[object]] = {
+            one: {image.creates[image.keys.presence(one)], *shared} for one in image.presence
+        }
+        for volume in (one for one in image.volumes.values() if one.used and one.machine in known):
+            known[volume.machine].add((volume.name, volume.generation, volume.token, volume.application))
+        return {one: facts for one, facts in known.items() if self._inventories.get(one) != facts}
+
+    def _list_inventory_work(self) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
+        """In a cluster without any data the machines are asked only by ``volume ls``."""
+        image = self._engine.image
+        if image.volumes or image.snapshots or image.found or list_global_data(image):
+            yield "measure", "measure", MEASURE_SECONDS, self._measure
+            if self._list_changed_machines():
+                yield "inventory", "inventory", 0.0, self._take_inventory
+
+    async def _measure(self) -> None:
+        await VolumeStore(self._etcd, self._engine.keys, self._ask).take_inventory(measure=True)
+
+    async def _take_inventory(self) -> bool:
+        await asyncio.sleep(SETTLE_SECONDS)
+        if not (machines := self._list_changed_machines()):
+            return True
+        again = await VolumeStore(self._etcd, self._engine.keys, self._ask).take_inventory(machines)
+        self._inventories |= {one: facts for one, facts in machines.items() if one not in again}
+        for failure in filter(None, again.values()):
+            log.warning("no inventory of volumes from %s", failure)
+        return not again
 
     def _list_written_work(self) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
         """Yield the recording of each volume that a machine reports as written to."""
@@ -159,25 +197,45 @@ class VolumeUpkeep:
             if is_overdue(own, now) and not image.is_gone(own.machine):  # also during a move, which may take hours
                 yield ("late", name), ("late", name), 0.0, partial(standbys.mark_late, name)
             if any(one.token for one in own.volumes):
+                yield from self._list_deadlines(own)
                 continue
+            yield from self._list_checks(own)
             if image.is_gone(own.machine):
                 if may_fail_over(own, users, image):
                     yield ("failover", name), ("failover", name), 5.0, partial(standbys.fail_over, name)
                 continue
             if fault_of(own, users, image):
                 yield ("failover", name), ("fault", name), 5.0, partial(standbys.leave_fault, name)
-            yield from self._copying(own, users)
+            yield from self._copying(own)
 
-    def _copying(self, own: Protected, users: Users) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
+    def _list_deadlines(self, own: Protected) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
+        first, machine = own.volumes[0], self._engine.image.presence.get(own.machine)
+        if machine and DISK in machine.faults and first.stopped and not first.origin and own.copy and own.copy.is_fit:
+            subject = "deadline", first.token
+            yield subject, subject, 0.0, partial(self._standbys.limit_last_copy, own.application, first.token)
+
+    def _list_checks(self, own: Protected) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
+        if own.copy is None or self._engine.image.is_gone(machine := own.copy.machine):
+            return
+        check = partial(self._readiness.check, machine)
+        if images := self._readiness.missing_images.get(machine):
+            yield (
+                ("images", machine),
+                (machine, images),
+                RETRY_SECONDS,
+                partial(self._readiness.provide_images, machine),
+            )
+        elif own.copy.obstacle == UNCHECKED:
+            yield ("check", machine), ("first check", own.copy.name), 5.0, check
+        yield ("check", machine), ("check", machine), CHECK_SECONDS, check
+
+    def _copying(self, own: Protected) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
         image, standbys, name, now = self._engine.image, self._standbys, own.application, time.time()
         is_released = name not in image.applications or not image.applications[name].active
         if (left := standbys.due_at(own) - now) > 0:
             self._next_look = min(self._next_look, time.monotonic() + left)
-        elif (own.copy and own.copy.is_of(own.volumes)) or is_released:
+        elif (own.copy and own.copy.is_of(own.volumes)) or (is_released and not image.get_protection(name).lock):
             yield ("standby", name), ("copy", name, own.machine), 0.5, partial(standbys.copy, name)
-        if own.copy and is_released and not image.is_gone(machine := own.copy.machine):
-            images = tuple(sorted({users.units[one].mark("Pinned") for one in users.of(own.volumes)} - {""}))
-            yield ("pull", machine), (machine, images), MEASURE_SECONDS, partial(standbys.pull, machine, images)
 
     def _started(self, users: Users, volume: Volume) -> frozenset[str] | None:
         """Return the units that may have written to a volume; None while its first unit has yet to come."""
@@ -190,12 +248,9 @@ class VolumeUpkeep:
 
     async def _move(self, token: str) -> None:
         if group := [one for one in self._engine.image.volumes.values() if one.token == token]:
-            # counting their files on the target would slow the start of their units down
-            self._rests |= {(one.target, one.name): time.monotonic() + MEASURE_SECONDS for one in group}
             await Move(self._leader, token).run()
-            for one in self._engine.image.volumes.values():
-                if one.kept_until and one.machine == group[0].target:  # it may have had to make room
-                    self._rests.pop(one.key, None)
+            # its units are starting, and have just run on the machine that is their standby now
+            self._rests.setdefault(("check", group[0].machine), time.monotonic() + SETTLE_SECONDS)
 
     async def _task(self, machine: str, task: VolumeTask) -> VolumeReport | None:
         report = await self._ask(machine, MachineRequest.of(RunVolumeTasks((task,))))
@@ -215,25 +270,16 @@ class VolumeUpkeep:
     async def _confirm(self, volume: Volume, is_in_use: bool) -> None:
         """Mark a volume that has got data or is in use. The record of one that never came to be goes."""
         action = MARK if is_in_use else INSPECT
-        report = await self._task(volume.machine, VolumeTask(action, volume.name, volume.generation))
+        record = replace(volume.identity, id=volume.id or secrets.token_hex(8))
+        report = await self._task(volume.machine, VolumeTask(action, volume.name, volume.generation, record=record))
         if report and report.exists and not report.empty and not is_in_use:
             return await self._confirm(volume, is_in_use=True)
         if report and report.exists and is_in_use:
-            self._rests[volume.key] = time.monotonic() + MEASURE_SECONDS / 60
             size = report.size
-            await self._change(volume.key, lambda known: replace(known, used=True, size=size))
+            await self._change(volume.key, lambda known: replace(known, used=True, size=size, id=record.id))
         elif report and report.empty and not Users(self._engine.image).of([volume]):
             await self._change(volume.key, lambda known: None if known == volume else known)
         return None
-
-    async def _measure(self, key: Key) -> None:
-        report = await self._task(key[0], VolumeTask(INSPECT, key[1]))
-        if report and not report.exists:
-            await self._change(key, lambda known: None if known.kept_until else known)
-        if size := report.size if report else 0:
-            await self._change(key, lambda known: replace(known, size=size))
-        limit = time.time() - LOSS_SECONDS
-        await self._change(key, lambda one: replace(one, loss="", loss_time=0) if one.loss_time < limit else one)
 
     async def _discard(self, volume: Volume, machine: str) -> None:
         token = volume.leftovers[machine]

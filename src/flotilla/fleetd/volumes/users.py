@@ -7,20 +7,15 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
 from functools import cached_property
 
-from ...common.backups import BackupState
 from ...common.volumes import (
-    BACKUP,
     STANDBY,
     MovePlan,
-    StandbyStatus,
     StoredSnapshot,
     Volume,
-    VolumeStatus,
     is_folder,
     overlaps,
 )
@@ -82,6 +77,24 @@ class Users:
         """Return the names of the units that use one of these volumes."""
         return tuple(sorted({name for one in volumes for name in self._of_volume.get(one.key, ())}))
 
+    def list_global_users(self, volume: Volume) -> tuple[str, ...]:
+        """Return the names of the global units that write to data without a record, on its machine."""
+        units = (self.units.get(name) for machine, name in self._image.assigns if machine == volume.machine)
+        return tuple(sorted(one.name for one in units if one and one.is_global and one.writes(volume.name)))
+
+    def list_data(self, application: str) -> list[Volume]:
+        """Return all that an application's backups have: what its services write to, and its own that they read."""
+
+        def is_saved(volume: Volume, names: Iterable[str]) -> bool:
+            units = [self.units[name] for name in names if self.units[name].application == application]
+            return any(volume.application == application or one.writes(volume.name) for one in units)
+
+        image = self._image
+        found = [one for one in image.volumes.values() if is_saved(one, self.of([one]))]
+        others = (one for key, one in image.found.items() if key not in image.volumes and not image.is_gone(key[0]))
+        found += [one for one in others if is_saved(one, self.list_global_users(one))]
+        return sorted(found, key=lambda one: one.key)
+
     def old_copies(self) -> list[Volume]:
         """Return the copies that moves have left, and that nobody has put to use, the oldest first."""
         unused = (one for one in self._image.volumes.values() if one.kept_until and not (one.target or self.of([one])))
@@ -123,50 +136,11 @@ class Users:
 
     def _copies(self, application: str) -> Iterator[StoredSnapshot]:
         stored = self._image.snapshots.values()
-        return (one for one in stored if one.application == application and one.name and one.machine != one.source)
-
-    def _without_copy(self, volumes: Sequence[Volume]) -> str:
-        """Return why a group cannot start from a standby copy, and what to do."""
-        for copy in self._copies(volumes[0].application):
-            if 0 < len(lacking := copy.lacks(volumes)) < len(volumes):
-                names = " ".join(one.name for one in lacking)
-                return f"the standby copy was made before {names} came: give that up with 'flotilla volume rm {names}'"
-        return f"{volumes[0].name} has no standby copy: see 'flotilla volume ls'"
+        return (one for one in stored if one.application == application and one.is_copy)
 
     def protection(self, volume: Volume) -> Protected | None:
         """Return the standby that a volume is part of, if any."""
         return next((one for one in self.protected.values() if volume.key in [v.key for v in one.volumes]), None)
-
-    def _standby(self, volume: Volume) -> StandbyStatus | None:
-        if (own := self.protection(volume)) is None:
-            return None
-        here = self._image.snapshots.get((own.machine, own.application))
-        error = own.error or (here.error if here else "")
-        if own.copy is None or own.copy.lacks([volume]):
-            return StandbyStatus(error=error)
-        host = self._image.host_name(own.copy.machine)
-        if own.copy.machine in self._image.draining:
-            error = error or f"its standby machine {host} is drained, and can take no failover: undrain it"
-        return StandbyStatus(host, own.copy.time, own.copy.late, error)
-
-    def status(self, volume: Volume) -> VolumeStatus:
-        """Return what is shown of a volume."""
-        image, units = self._image, self.of([volume])
-        writers = tuple(name for name in units if self.units[name].writes(volume.name))
-        savers = (name for name in units if self.units[name].saves(volume.name))
-        times = {name: image.backups.get(name, BackupState()).time_of(volume.name) for name in savers}
-        saver = max(times, key=times.__getitem__, default="")
-        backup = datetime.fromisoformat(times[saver]).astimezone(UTC) if times.get(saver) else None
-        host, is_present = image.host_name(volume.machine), not image.is_gone(volume.machine)
-        saved = backup.isoformat() if backup else ""
-        may_be_left = bool(units) and all(self.units[name].needs.may_leave_data for name in units)
-        return VolumeStatus(volume, host, is_present, units, writers, saver, saved, self._standby(volume), may_be_left)
-
-    def _with_followers(self, names: Collection[str]) -> list[str]:
-        found = list(names)
-        for leader in found:
-            found += [name for name, one in self.units.items() if leader in one.needs.peers and name not in found]
-        return found
 
     def _refusal(self, volumes: Collection[Volume], names: Collection[str], host: Host, later: bool) -> str:
         """Why a machine cannot take these volumes and units, or "".
@@ -197,28 +171,26 @@ class Users:
     def _obstacles(self, volumes: Sequence[Volume], names: Collection[str], origin: str) -> Iterator[str]:
         image, first = self._image, volumes[0]
         if image.is_gone(first.machine) and not origin:
-            hint = "bring it back, or see 'flotilla volume restore --help'"
+            hint = "bring it back, or see 'flotilla restore --help'"
             yield f"its machine {image.host_name(first.machine)} is not present: {hint}"
         for one in volumes:
             if one.target:
                 yield f"{one.name} is moving to {image.host_name(one.target)} already: wait for that"
             if one.machine in one.leftovers and not origin:
                 yield f"the last move of {one.name} is being cleaned up: try again in a moment"
-            if origin == BACKUP and one.used and not self.status(one).saved_by:
-                yield f"{one.name} has no backup: first give its data up with 'flotilla volume rm {one.name}'"
         yield from self._obstacles_of_units(names, origin)
 
     def _obstacles_of_units(self, names: Collection[str], origin: str) -> Iterator[str]:
         image = self._image
         for unit in (self.units[name] for name in names):
-            if unit.has_final_backup:
-                yield f"{unit.name} moves by its backups (backup.restore): drain its machine"
             if unit.needs.machine_id:
                 yield f"{unit.name} asks for its machine (MachineID=, constraints.machine_id): first take that away"
         for name in sorted({self.units[name].application for name in names}.intersection(image.applications)):
             # a release would wait for the lost machine, too
             if (holder := image.applications[name].lock_holder) and not origin:
                 yield holder.in_progress(name)
+            if (lock := image.get_protection(name).lock) and not origin:
+                yield lock
 
     def refusals(self, volumes: Sequence[Volume], later: bool = False) -> dict[str, str]:
         """Map each other machine that is present to why it cannot take a group with its units, or to "".
@@ -229,7 +201,7 @@ class Users:
             self._placement.keep_what_may_stay()
             self._placement.spread_globals()
             self._is_placed = True
-        names = self._with_followers(self.of(volumes))
+        names = self._placement.add_followers(self.of(volumes))
         hosts = sorted(self._placement.hosts.values(), key=lambda one: (len(one.holds), one.machine.id))
         others = (one for one in hosts if one.machine.id != volumes[0].machine)
         return {one.machine.id: self._refusal(volumes, names, one, later) for one in others}
@@ -242,12 +214,12 @@ class Users:
         :param origin: as in :class:`~...common.volumes.Volume`
         """
         volumes, own = self.group(volume), self.protection(volume)
-        names, standby = self._with_followers(self.of(volumes)), own.copy.machine if own and own.copy else ""
+        names, standby = self._placement.add_followers(self.of(volumes)), own.copy.machine if own and own.copy else ""
         if obstacle := next(self._obstacles(volumes, names, origin), ""):
             raise RefusedError(f"{volume.name} cannot move: {obstacle}")
         if origin == STANDBY and not (target := standby):
-            raise RefusedError(self._without_copy(volumes))
-        refusals = self.refusals(volumes, later=origin == BACKUP)
+            raise RefusedError(f"{volume.name} has no standby copy: see 'flotilla volume ls'")
+        refusals = self.refusals(volumes)
         if target and (why := refusals.get(target, "is not present")):
             raise RefusedError(f"{volume.name} cannot move to {self._image.host_name(target)}, which {why}")
         fitting = [one for one, why in refusals.items() if not why]
@@ -255,7 +227,8 @@ class Users:
             raise RefusedError(
                 f"{volume.name} has no other machine to go to: {counted(refusals.values()) or 'add one'}"
             )
-        target = target or (standby if standby in fitting else fitting[0])
+        is_usable = standby in fitting and own and own.copy and not own.copy.obstacle
+        target = target or (standby if is_usable else min(fitting, key=standby.__eq__))
         for name in names:
             self._placement.hosts[target].add(name, self.units[name].needs)
         return MovePlan(tuple(volumes), tuple(sorted(names)), target, self._image.host_name(target), bool(standby))
@@ -264,7 +237,7 @@ class Users:
         """Return the moves of a machine's applications to their standbys, where that is possible now."""
         plans = []
         for one in self.protected.values():
-            if one.machine == machine and one.copy and one.copy.is_of(one.volumes) and not one.copy.late:
+            if one.machine == machine and one.copy and one.copy.is_of(one.volumes) and one.copy.is_fit:
                 with contextlib.suppress(RefusedError):  # it waits for its machine, as those without a standby do
                     plans.append(self.plan_move(one.volumes[0], one.copy.machine))
         return plans

@@ -16,10 +16,9 @@ from ...common.releases import certificates_group
 from ...common.unit.records import FILE_MAX
 from ...spec.deployment import Deployment
 from ...spec.project_files import pack
+from ...spec.protection import BackupSettings
 from ...spec.proxy import Proxy, obtained
-from ...spec.replica import reveal_secrets
 from ...spec.service import File, Service
-from ..data import saved_mounts
 
 #: In place of a path, which never begins so: the file with a service's secret variables.
 ENVIRONMENT = "-environment"
@@ -87,35 +86,16 @@ def pack_tree(deployment: Deployment, tree: str) -> list[ClusterFile]:
     ]
 
 
-def backup_file(application: str, service: Service) -> ClusterFile | None:
-    """Return the file with the settings of a service's backup, which has its password; None without a backup."""
-    backup = service.backup
-    if not backup:
-        return None
-    content = {
-        "target": backup.target,
-        "environment": {
-            **{key: str(value) for key, value in backup.environment.items()},
-            "RESTIC_PASSWORD": backup.password,
-        },
-        "before": backup.before,
-        "copies": {key: str(value) for key, value in backup.copies.items()},
-        "keep_seconds": backup.keep_seconds,
-        "sources": {
-            one.target.rstrip("/"): f"{one.source}/{one.subfolder}".rstrip("/")
-            for one in saved_mounts(service)
-            if one.target.rstrip("/") not in {str(copy).rstrip("/") for copy in backup.copies.values()}
-        },
-        "volume_options": {
-            one.source: [reveal_secrets(text.replace("%%", "%"), service.secret_environment) for text in one.options]
-            for one in saved_mounts(service)
-            if one.options
-        },
-        "restore": backup.restore,
-        # each machine has data of its own then
-        "global": service.is_global,
-    }
-    return ClusterFile(f"{application}/{service.name}-backup", json.dumps(content, sort_keys=True), "0400")
+def name_backup_file(application: str) -> str:
+    """Return the name of the file of :func:`build_backup_file`, without its version. No service has a capital."""
+    return f"{application}/Backup"
+
+
+def build_backup_file(application: str, backup: BackupSettings) -> ClusterFile:
+    """Return the file with an application's repository and its password."""
+    variables = {**{key: str(value) for key, value in backup.environment.items()}, "RESTIC_PASSWORD": backup.password}
+    content = {"location": f"{backup.target.rstrip('/')}/{application}", "environment": variables}
+    return ClusterFile(name_backup_file(application), json.dumps(content, sort_keys=True), "0400")
 
 
 def proxy_files(application: str, proxy: Proxy) -> dict[str, ClusterFile]:
@@ -140,7 +120,7 @@ def certificate_name(application: str, host: str) -> str:
 def files_of(deployment: Deployment) -> list[ClusterFile]:
     """Return all files of a deployment. Certificates have no versions: proxies serve a new one at once."""
     name, services = deployment.name, deployment.services
-    files = [file for service in services if (file := backup_file(name, service))]
+    files = [build_backup_file(name, deployment.backup)] if deployment.backup else []
     files += [
         part for service in services for file in container_files(service) for part in parts_of(name, service, file)
     ]

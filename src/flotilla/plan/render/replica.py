@@ -16,22 +16,12 @@ from ...common.unit.records import FILES
 from ...spec.replica import ReplicaSpec
 from ...spec.service import Service
 from .. import update_order
-from ..data import saved_data, saved_mounts
-from . import command_line as _command_line
 from .files import ClusterFile
 from .stop_order import render_order
-from .unit_file import NO_START_LIMIT, NODE, Sections, own_section
+from .unit_file import NO_START_LIMIT, Sections, own_section
 
 PROGRAM = f"{USR.library}/replica"
-FINAL_BACKUP_SECONDS = 3600  # in which a replica that is stopped may save its volumes
 START_SECONDS = 300
-
-
-def volumes_command(action: str, service: Service) -> str:
-    """Return the command line that saves or restores the volumes of a replica."""
-    mounts = (f"{one.source}{'/' * bool(one.subfolder)}{one.subfolder}:{one.target}" for one in saved_mounts(service))
-    words = [NODE, "volumes", action, service.unit("%i"), service.container, *mounts]
-    return _command_line.command(words)
 
 
 def _list_ready_ports(service: Service) -> list[int]:
@@ -168,20 +158,13 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> Se
     copy = "" if service.alone else ", copy %i"
     spec_path = f"{FILES}/{build_spec_file(spec, application).name}"
     owner = [(option, service.namespace_unit) for option in ("PartOf", "After") if service.namespace_unit]
-    # restores what is missing, or asked for by hand
-    prepares = [("ExecStartPre", volumes_command("prepare", service))] if service.backup else []
-    # The final backup, for the next machine.
-    leaves = [("ExecStopPost", volumes_command("leave", service))] if service.backup and service.backup.restore else []
     order = update_order.choose_order(service)
     update = ("ExecReload", f"{PROGRAM} update %n {spec_path} {order} {start_timeout(service)}")
-    marks = [("Backup", service.backup_file)] if service.backup_file else []
-    marks += [("FinalBackup", "true")] if leaves else []
-    marks += [("Saves", name) for name in saved_data(service)]
+    marks = []
     if service.unwritten_volumes and not service.is_global and service.constraints.sticky is not False:
         marks.append(("DataIfWritten", " ".join(service.unwritten_volumes)))
-    # what the leader brings to a standby machine, or to all machines as no registry has it
-    is_copied = service.standby_seconds or is_kept_name(service.pinned_image)
-    marks += [("Pinned", service.pinned_image or service.image)] if is_copied else []
+    # what the leader brings to all machines, as no registry has it
+    marks += [("Pinned", service.pinned_image)] if is_kept_name(service.pinned_image) else []
     marks += [] if service.restart_unhealthy else [("RestartUnhealthy", "false")]
     marks += [("Job", "true")] if service.ends else []
     marks += [("Needs", " ".join(needed))] if needed else []
@@ -195,8 +178,7 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> Se
     return {
         "Unit": [
             ("Description", f"Service {name}{copy}"),
-            # who saves its data when it stops needs fleetd for that, also when the machine is switched off
-            ("After", "docker.service fleet.service" if leaves else "docker.service"),
+            ("After", "docker.service"),
             ("After", "flotilla-supervisor.service"),
             ("Wants", "docker.service"),
             NO_START_LIMIT,
@@ -206,16 +188,14 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> Se
         ],
         "Service": [
             *kind,
-            *prepares,
             ("ExecStart", f"{PROGRAM} run %n {spec_path}"),
             *([] if service.ends or service.joined_by else [update]),
             # Not ExecStop, which systemd skips while a unit is activating, as a running job is.
             # "-": a fence kills this command, and the next one must then end the container
             ("ExecStopPost", f"-{PROGRAM} stop %n {grace}"),
             ("ExecStopPost", f"{PROGRAM} kill %n"),
-            *leaves,
             *_life(service),
-            ("TimeoutStopSec", str(grace + (FINAL_BACKUP_SECONDS if leaves else 30))),
+            ("TimeoutStopSec", str(grace + 30)),
         ],
         "X-Fleet": _fleet(service),
         **own_section(application, name, ("Image", service.image), *marks),

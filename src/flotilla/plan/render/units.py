@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""All units of a deployment: replicas, their timers and backups, and what proxies need."""
+"""All units of a deployment: replicas, their timers, and what proxies need."""
 
 from __future__ import annotations
 
@@ -18,20 +18,17 @@ from ...spec.service import Service
 from .. import project_files
 from ..claims import compute_claims
 from ..data import share_metadata, with_data
-from . import backup, files, floating, proxy
+from . import files, floating, proxy
 from .replica import beside, render
 from .unit_file import Sections, list_options, own_section
 
 
 def _sidekicks(service: Service) -> dict[str, Sections]:
     """Return the units that run beside each replica, by names with ``%i`` for its number."""
-    others = backup.sidekicks(service)
-    if service.schedule:
-        others[f"{service.name}.timer"] = {
-            "Unit": [("Description", f"Times of {service.name}")],
-            "Timer": [("OnCalendar", service.schedule), ("AccuracySec", "1s")],
-        }
-    return others
+    if not service.schedule:
+        return {}
+    timer = [("OnCalendar", service.schedule), ("AccuracySec", "1s")]
+    return {f"{service.name}.timer": {"Unit": [("Description", f"Times of {service.name}")], "Timer": timer}}
 
 
 def service_units(service: Service, application: str, services: Sequence[Service] = ()) -> list[ReleaseUnit]:
@@ -71,16 +68,15 @@ def resolve(deployment: Deployment, versions: Mapping[str, str]) -> Deployment:
             for file in files.container_files(service)
         ]
         variables = [file.parts[0] for file in placed if file.path == files.ENVIRONMENT]
-        settings = files.backup_file(deployment.name, service)
         return dataclasses.replace(
             namespaces.resolve(service, deployment.services),
-            placed_files=[file for file in placed if file.path != files.ENVIRONMENT],
+            # the clone of a verification comes with the paths of its source's files
+            placed_files=[*service.placed_files, *(file for file in placed if file.path != files.ENVIRONMENT)],
             project_files=tuple(
-                project_files.complete(one, service, deployment, parts.get(one.tree, ()))
+                project_files.complete(one, service, deployment, parts.get(one.tree, one.parts))
                 for one in service.project_files
             ),
             environment_files=[*service.environment_files, *variables],
-            backup_file=path(settings.name) if settings else "",
         )
 
     proxies = [
@@ -90,7 +86,8 @@ def resolve(deployment: Deployment, versions: Mapping[str, str]) -> Deployment:
         for one in deployment.proxies
     ]
     services = with_data(share_metadata([resolved(one) for one in deployment.services]))
-    return dataclasses.replace(deployment, services=services, proxies=proxies)
+    settings = path(files.build_backup_file(deployment.name, deployment.backup).name) if deployment.backup else ""
+    return dataclasses.replace(deployment, services=services, proxies=proxies, backup_file=settings)
 
 
 def units_of(deployment: Deployment) -> list[ReleaseUnit]:

@@ -1,0 +1,130 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Makes, verifies and restores an application's backups, for the modules backup and restore."""
+
+from __future__ import annotations
+
+import os
+import time
+import typing as t
+from contextlib import closing
+from dataclasses import replace
+from datetime import datetime
+from urllib.parse import urlencode
+
+from .._common import protection
+from .._common.protection import (
+    RESTORE,
+    VERIFY,
+    VOLUME,
+    BackupList,
+    Operation,
+    OperationRequest,
+    Protection,
+    RestorePlan,
+)
+from .._common.volumes import BACKUP, RECORDED, STANDBY, Verification, VolumeList, format_iso_time
+from .._http import check_seconds
+from .._http_errors import ClusterError, OptionError, printable
+from .client import fleet_client
+from .volumes import Params, fetch
+
+
+class _Application:
+    """One run of a module. All methods raise ClusterError."""
+
+    def __init__(self, params: Params) -> None:
+        check_seconds("timeout", params["timeout"])
+        self.name, self._end = params["application"], time.monotonic() + params["timeout"]
+        self.client = fleet_client({**params, "request_timeout": params["timeout"]})
+
+    def close(self) -> None:
+        self.client.close()
+
+    def make_request(self, kind: str) -> OperationRequest:
+        return OperationRequest(self.name, kind, os.urandom(8).hex())
+
+    def list_backups(self) -> t.Sequence[protection.Backup]:
+        return fetch(self.client, BackupList, "GET", f"/backups?{urlencode({'application': self.name})}").backups
+
+    def read(self, name: str, revision: int = 0) -> Protection:
+        if time.monotonic() > self._end:
+            raise ClusterError(f"the operation on {name} has not ended yet; the cluster goes on with it: raise timeout")
+        return fetch(
+            self.client, Protection, "GET", f"/operations?{urlencode({'application': name, 'revision': revision})}"
+        )
+
+    def begin(self, request: OperationRequest) -> Operation:
+        return fetch(self.client, Operation, "POST", "/operations", request)
+
+    def carry_out(self, request: OperationRequest) -> None:
+        try:
+            protection.carry_out(request, self.begin, self.read)
+        except protection.OperationFailedError as error:
+            raise ClusterError(printable(str(error), 2000)) from None
+
+
+def back_up(params: Params, check_mode: bool) -> dict[str, t.Any]:
+    """Return the result of the module backup."""
+    check_seconds("max_age", params["max_age"] or 1)
+    with closing(_Application(params)) as application:
+        before, record = application.list_backups(), application.read(application.name)
+        newest = record.backup.time if record.backup and record.backup.time in {one.time for one in before} else 0
+        kinds = [BACKUP] if not newest or newest < time.time() - params["max_age"] else []
+        verified = record.verified.get(BACKUP, Verification())
+        kinds += [VERIFY[BACKUP]] if params["verify"] and (kinds or verified.error or verified.time < newest) else []
+        for kind in () if check_mode else kinds:
+            application.carry_out(application.make_request(kind))
+        after = application.list_backups() if BACKUP in kinds and not check_mode else before
+    made = (time.time() if check_mode else after[-1].time) if BACKUP in kinds else newest
+    diff = {"before": {"newest": format_iso_time(newest)}, "after": {"newest": format_iso_time(made)}}
+    return {"changed": bool(kinds), "backups": [one.describe() for one in after], "diff": diff}
+
+
+def _parse_time(text: str) -> float:
+    try:
+        return max(datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp(), 1)
+    except (ValueError, OverflowError):
+        raise OptionError(f"time is {text!r}: give one in ISO 8601, such as 2026-12-20T10:00:00+01:00") from None
+
+
+def _is_done(plan: RestorePlan, last: Operation | None) -> bool:
+    """Whether the last restore has brought this very copy to these volumes."""
+    if last is None or last.error or (last.plan.origin, last.plan.time) != (plan.origin, plan.time):
+        return False
+    return {(one.source.name, one.volume.id) for one in plan.volumes} <= {
+        (one.source.name, one.volume.id) for one in last.plan.volumes
+    }
+
+
+def restore(params: Params, check_mode: bool) -> dict[str, t.Any]:
+    """Return the result of the module restore."""
+    until, source = _parse_time(params["time"]) if params["time"] else 0, params["source"]
+    origin, unchanged = (
+        source if source in ("", BACKUP, STANDBY) else VOLUME,
+        {"changed": False, "volumes": [], "time": ""},
+    )
+    if until and origin not in ("", BACKUP):
+        raise OptionError(f"only backups have several times: leave out time, or source {source}")
+    with closing(_Application(params)) as application:
+        statuses = fetch(application.client, VolumeList, "POST", "/inventory").volumes
+        own = [one for one in statuses if one.volume.application == application.name and not one.volume.copy_of]
+        is_sound = own and not any(one.is_lost and one.kind == RECORDED for one in own)
+        if is_sound and not until and origin != VOLUME:
+            return unchanged
+        request = replace(application.make_request(RESTORE), dry_run=True, origin=origin, until=until)
+        request = replace(request, source=source * (origin == VOLUME), volumes=tuple(params["volumes"]))
+        plan = application.begin(request).plan
+        if is_sound and _is_done(plan, application.read(application.name).ended.get(RESTORE)):
+            return unchanged
+        if not check_mode:
+            application.carry_out(request.pin(plan))
+    volumes = sorted({one.volume.name for one in plan.volumes})
+    return {
+        "changed": True,
+        "volumes": volumes,
+        "time": format_iso_time(plan.time),
+        "diff": {"prepared": "\n".join(plan.lines)},
+    }

@@ -1,0 +1,102 @@
+#!/usr/bin/python
+
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+module: backup
+short_description: Back up all data of an application, and list its backups
+description:
+  - Does what C(flotilla backup) does, unless the newest backup is young enough. In check mode it only lists them.
+  - The application's own C(backup) says where they go, and whether its services stop.
+options:
+  application:
+    description: Its name.
+    type: str
+    required: true
+  max_age:
+    description: Seconds for which a backup is young enough. With V(0) each run makes one.
+    type: float
+    default: 600
+  verify:
+    description: Whether to prove the newest backup by starting a clone of it, unless that has been done.
+    type: bool
+    default: false
+  timeout:
+    description: Seconds to wait. After them the module fails, and the cluster goes on.
+    type: float
+    default: 3600
+extends_documentation_fragment:
+  - flotilla.cluster._attributes
+  - flotilla.cluster._attributes.actiongroup_fleet
+  - flotilla.cluster._fleet
+seealso:
+  - module: flotilla.cluster.restore
+  - module: flotilla.cluster.volume_info
+"""
+
+EXAMPLES = r"""
+---
+- name: Have a proved backup before the upgrade of the database
+  flotilla.cluster.backup:
+    application: shop
+    verify: true
+  run_once: true
+"""
+
+RETURN = r"""
+backups:
+  description: Those that the repository has, the oldest first.
+  returned: success
+  type: list
+  elements: dict
+  contains:
+    time:
+      description: The moment of its data, in ISO 8601.
+      type: str
+      sample: "2026-12-20T03:30:00+00:00"
+    method:
+      description: V(snapshot) or V(stop) if all its data are from that moment; V(live) if files may be newer.
+      type: str
+      sample: snapshot
+    release:
+      description: The number of the release that was running.
+      type: int
+      sample: 7
+    size:
+      description: Bytes that its volumes took on their disks.
+      type: int
+      sample: 48234496
+    volumes:
+      description: The names of its volumes and folders.
+      type: list
+      elements: str
+      sample: [shop_data, shop_uploads]
+"""
+
+from ansible.module_utils.basic import AnsibleModule
+
+from ..module_utils._fleet.backups import back_up
+from ..module_utils._fleet.client import FLEET_ARGUMENTS
+from ..module_utils._http import answer
+
+
+def main() -> None:
+    module = AnsibleModule(
+        argument_spec={
+            **FLEET_ARGUMENTS,
+            "application": {"type": "str", "required": True},
+            "max_age": {"type": "float", "default": 600.0},
+            "verify": {"type": "bool", "default": False},
+            "timeout": {"type": "float", "default": 3600.0},
+        },
+        supports_check_mode=True,
+    )
+    answer(module, lambda: back_up(module.params, module.check_mode))
+
+
+if __name__ == "__main__":
+    main()

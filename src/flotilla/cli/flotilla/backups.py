@@ -1,0 +1,164 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""``flotilla backup``, ``backup ls``, ``restore`` and ``verify``."""
+
+from __future__ import annotations
+
+import os
+import re
+import time
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from ...client.errors import CtlError, UnreachableError, UsageError
+from ...client.session import err, out, tell
+from ...common.protection import RESTORE, VERIFY, VOLUME, OperationFailedError, OperationRequest, Protection, carry_out
+from ...common.volumes import BACKUP, RECORDED, STANDBY, advise_on_loss, size_text, time_text
+from ...deploy import operations
+from ...deploy.application import Application
+from ...deploy.errors import RefusedError
+from ...deploy.follow import PATIENCE, await_network
+from ...plan.render.files import build_backup_file
+from ..fleetctl.times import parse_time
+from .context import Context, confirm
+from .show import print_records
+
+
+def make_request(application: str, kind: str) -> OperationRequest:
+    """Return a request with a new token."""
+    return OperationRequest(application, kind, os.urandom(8).hex())
+
+
+def run_operation(context: Context, request: OperationRequest) -> None:
+    """Have the cluster carry out an operation, and print its steps and its result. Raises CtlError."""
+    goes_on = "The cluster finishes what it has begun, and starts what it has stopped: see 'flotilla volume ls'"
+
+    def read(application: str, revision: int) -> Protection:
+        end = time.monotonic() + PATIENCE
+        while True:
+            try:
+                return context.cluster.read_protection(application, revision)
+            except UnreachableError as error:
+                if time.monotonic() > end:
+                    raise UnreachableError(f"{error}. {goes_on}") from None
+            time.sleep(1)
+
+    try:
+        operation = carry_out(request, context.cluster.begin_operation, read, tell)
+    except OperationFailedError as error:
+        raise CtlError(str(error)) from None
+    except KeyboardInterrupt:
+        err(f"\n{goes_on}")
+        raise
+    out("\n".join(operation.result))
+    if operation.application and operation.kind in (BACKUP, RESTORE):
+        await_network(context.cluster, operation.application)
+
+
+def _try_each(work: Callable[[str], None], subjects: Iterable[str]) -> None:
+    """Do some work for each subject, and then raise CtlError with all failures."""
+    errors = []
+    for subject in subjects:
+        try:
+            work(subject)
+        except CtlError as error:
+            errors.append(str(error))
+    if errors:
+        raise CtlError("\n".join(errors))
+
+
+def _lend_settings(context: Context) -> str:
+    """For an application that is not deployed, store the backup settings of its compose file and return their name."""
+    if (state := context.cluster.state(context.name)).release.description:
+        return ""
+    try:
+        config = context.config
+    except RefusedError:  # -p is given, and this folder has no compose file; the cluster says what is missing
+        return ""
+    deployment, _warnings = Application(context.sources, config).deployment(state, {})
+    if not deployment.backup:
+        return ""
+    file = replace(build_backup_file(context.name, deployment.backup), versioned=False)
+    context.cluster.store_files(context.name, [file])
+    return file.name
+
+
+def backup_command(context: Context) -> int:
+    run_operation(context, make_request(context.name, BACKUP))
+    return 0
+
+
+def ls_command(context: Context) -> int:
+    backups = context.cluster.list_backups(context.name, _lend_settings(context)).backups
+    rows = [
+        [time_text(one.time), one.release, one.method, size_text(one.size), ", ".join(one.describe()["volumes"])]
+        for one in backups
+    ]
+    print_records(
+        context, [one.describe() for one in backups], [["TIME", "RELEASE", "METHOD", "SIZE", "VOLUMES"], *rows]
+    )
+    return 0
+
+
+def parse_until(text: str, now: datetime) -> int:
+    """Return the time of ``--time`` in seconds since the epoch; a day stands for its end. Raises UsageError."""
+    seconds = parse_time("--time", text, now)
+    if not re.fullmatch(r"today|yesterday|[12]\d{3}-\d\d-\d\d", text.strip()):
+        return seconds
+    return int((datetime.fromtimestamp(seconds) + timedelta(days=1)).timestamp()) - 1
+
+
+def _restore(context: Context, request: OperationRequest) -> None:
+    plan = context.cluster.begin_operation(replace(request, dry_run=True)).plan
+    err("\n".join(plan.lines))
+    if context.arguments.dry_run:
+        out("Dry run: nothing was changed.")
+        return
+    confirm(context, "Restore?")
+    run_operation(context, request.pin(plan))
+
+
+def restore_command(context: Context) -> int:
+    given = context.arguments
+    origin = given.source if given.source in ("", BACKUP, STANDBY) else VOLUME
+    if given.time and origin not in ("", BACKUP):
+        raise UsageError(f"only backups have several times: leave out --time, or --from {given.source}")
+    if given.lost and (given.volumes or origin == VOLUME):
+        raise UsageError("--lost takes whole applications: leave it out, or the names of volumes")
+    until = parse_until(given.time, datetime.now()) if given.time else 0
+    machine = context.session.machine(given.machine).id if given.machine else ""
+
+    def restore(application: str, settings: str = "") -> None:
+        request = replace(make_request(application, RESTORE), origin=origin, source=given.source * (origin == VOLUME))
+        _restore(
+            context, replace(request, until=until, volumes=tuple(given.volumes), machine=machine, settings=settings)
+        )
+
+    statuses = context.cluster.take_inventory().volumes
+    if not given.lost:
+        restore(context.name, _lend_settings(context) if origin in ("", BACKUP) else "")
+        return 0
+    lost = (one for one in statuses if one.kind == RECORDED and one.is_lost and one.units and not one.may_be_left)
+    volumes = {
+        one.volume.application: one.volume.name for one in lost if context.given_name in ("", one.volume.application)
+    }
+
+    def restore_lost(application: str) -> None:
+        if not application:
+            raise CtlError(f"{volumes['']} is lost, and belongs to no application: {advise_on_loss(volumes[''])}")
+        restore(application)
+
+    _try_each(restore_lost, sorted(volumes))
+    return 0
+
+
+def verify_command(context: Context) -> int:
+    deployment = operations.described(context.state)
+    having = {STANDBY: any(one.standby for one in deployment.services), BACKUP: bool(deployment.backup)}
+    if not (copies := [context.arguments.copy] if context.arguments.copy else [*filter(having.get, having)]):
+        raise CtlError(f"{context.name} has no copy to verify: deploy it with standby or backup")
+    _try_each(lambda copy: run_operation(context, make_request(context.name, VERIFY[copy])), copies)
+    return 0

@@ -1,0 +1,135 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The leader's part of a backup, and of the check of a repository. Both begin anew under the next leader."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from ...common.data_calls import CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
+from ...common.protection import CHECK, LIVE, RESTORE, STOP, Backup, Protection
+from ...common.volumes import Volume, advise_on_loss, outermost, size_text, time_text
+from ...plan.backups import choose_method, list_dumps
+from ..volumes.inventory import list_global_data
+from ..volumes.leader import WorkError, run_together
+from ..volumes.migrations import list_applied
+from ..volumes.store import VolumeStore
+from ..volumes.users import Users
+from .requests import rank_readers
+from .run import Run
+
+
+def compute_keep_from(record: Protection, seconds: int, now: float) -> float:
+    """Return the earliest time that has to stay restorable; 0 for all. A restore may have taken the wrong backup."""
+    restore = record.ended.get(RESTORE)
+    return 0 if not seconds or (restore and restore.ended > now - seconds) else now - seconds
+
+
+def _list_dumps(run: Run, machine: str) -> tuple[Dump, ...]:
+    """Of replicas that share their volumes, the first one makes the dump."""
+    dumps: dict[str, Dump] = {}
+    for unit in sorted(run.list_units(), key=lambda one: one.name):
+        if (machine, unit.name) in run.image.assigns and (service := run.deployment.service(unit.mark("Service"))):
+            for dump in list_dumps(service, unit.name):
+                dumps.setdefault(repr(replace(dump, unit=service.name)), dump)
+    return tuple(dumps.values())
+
+
+async def _list_calls(run: Run) -> dict[str, SaveVolumes]:
+    """Return what each machine has to save, by its id."""
+    leader = run.leader
+    if any(one.is_global and list_global_data(run.image).intersection(one.claims.volumes) for one in run.list_units()):
+        if failures := [
+            *filter(None, (await VolumeStore(leader.etcd, run.image.keys, leader.ask).take_inventory()).values())
+        ]:
+            raise WorkError(failures[0])
+        await run.note()  # the engine then knows what was written before
+    users, calls = Users(run.image), {}
+    if not (data := users.list_data(run.name)):
+        raise WorkError("none of its services has data yet: see 'flotilla ps'")
+    for machine in sorted({one.machine for one in data}):
+        names = outermost(one.name for one in data if one.machine == machine)
+        if run.image.is_gone(machine):
+            raise WorkError(
+                f"{run.image.host_name(machine)} is not present: switch it on, or {advise_on_loss(names[0], run.name)}"
+            )
+        own = [one for one in data if one.machine == machine and one.name in names]
+        # the services of other applications go on writing
+        alone = (one.name for one in own if all(users.units[name].application == run.name for name in users.of([one])))
+        method, volumes = choose_method(run.deployment), tuple(replace(one.identity, used=one.used) for one in own)
+        call = SaveVolumes(
+            run.deployment.backup_settings, run.name, run.token, method, volumes, _list_dumps(run, machine)
+        )
+        calls[machine] = replace(call, at_rest=tuple(alone)) if method == STOP else call
+    return calls
+
+
+def _find_move(run: Run, volumes: Sequence[Volume]) -> str:
+    now = ((one, run.image.volumes.get(one.key)) for one in volumes if one.used)
+    moved = (one.name for one, record in now if record is None or record.stopped or record.generation != one.generation)
+    return next((f"{name} has moved meanwhile: back it up again" for name in moved), "")
+
+
+async def _save(run: Run, calls: Mapping[str, SaveVolumes]) -> list[Backup]:
+    volumes = [one for call in calls.values() for one in call.volumes]
+    work = run_together(*(run.leader.call(machine, call) for machine, call in calls.items()))
+    return await run.leader.watching(work, lambda: _find_move(run, volumes))
+
+
+async def _save_parts(run: Run, calls: Mapping[str, SaveVolumes], method: str) -> Backup:
+    """Have the machines save their data. For a stop they first save all while it runs, so that little is left."""
+    await run.note(progress="Saving the data")
+    first: list[Backup] = []
+    if method == STOP:
+        first = await _save(run, {machine: replace(call, method=LIVE, at_rest=()) for machine, call in calls.items()})
+        calls = {
+            machine: replace(call, since=part.time) for (machine, call), part in zip(calls.items(), first, strict=True)
+        }
+        await run.stop_services()
+        await run.note(progress="Saving what has changed meanwhile")
+    history = run.image.applications.get(run.name)
+    backup = Backup(time.time(), method, (), history.base[1] if history else 0, list_applied(run.image, run.name))
+    parts = await _save(run, calls)
+    sizes = {(one.machine, one.name): one.size for part in first for one in part.volumes}
+    volumes = tuple(
+        replace(v, size=v.size or sizes.get((v.machine, v.name), 0)) for part in parts for v in part.volumes
+    )
+    if not volumes:
+        raise WorkError("none of its volumes exists yet: see 'flotilla ps'")
+    return replace(backup, volumes=volumes, local_to=max(part.local_to for part in parts))
+
+
+async def make_backup(run: Run) -> None:
+    """Back up all data of an application, and remove the backups that have expired."""
+    await run.start_services()  # an earlier leader may have stopped them
+    await run.await_release()
+    if (settings := run.deployment.backup) is None:
+        raise WorkError("it no longer asks for backups")
+    calls, file = await _list_calls(run), run.deployment.backup_settings
+    known = run.record.get_repository_in_use(one for call in calls.values() for one in call.volumes)
+    address = (await run.leader.call(min(calls), ListBackups(file, prepare=True, known=known))).address
+    backup = await _save_parts(run, calls, choose_method(run.deployment))
+    try:
+        await run.start_services()
+    except WorkError as error:  # the backup is good all the same
+        await run.note(error=str(error))
+    keep_from = compute_keep_from(run.record, settings.keep_seconds or 0, backup.time)
+    warning = await run.leader.call(min(calls), CommitBackup(file, run.token, backup, keep_from))
+    ended = {kind: one for kind, one in run.record.ended.items() if kind != CHECK or address == run.record.repository}
+    await run.change(lambda record: replace(record, backup=backup, repository=address, warning=warning, ended=ended))
+    names = ", ".join(sorted({one.name for one in backup.volumes}))
+    result = [f"The backup of {time_text(backup.time)} is in {address}: {names} ({size_text(backup.size)})."]
+    result += [f"warning: it is on the disk of {run.image.host_name(backup.local_to)}, and lost with it"] * bool(
+        backup.local_to
+    )
+    await run.note(result=(*result, *[f"warning: {warning}"] * bool(warning)))
+
+
+async def check_repository(run: Run) -> None:
+    """Have a machine read all of an application's repository."""
+    await run.note(progress="Reading all of the repository")
+    await run.leader.call(rank_readers(run.image, run.name)[0], CheckRepository(run.deployment.backup_settings))

@@ -1,0 +1,173 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Answers clients: lists backups, and plans and stores operations. Any fleetd does this for its own clients."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Iterable
+from contextlib import aclosing, suppress
+from dataclasses import replace
+
+from ... import etcd as e
+from ...common.data_calls import ListBackups
+from ...common.machine_requests import MachineRequest
+from ...common.protection import (
+    COMMITTED,
+    MIGRATE,
+    RESTORE,
+    VERIFY,
+    BackupList,
+    Operation,
+    OperationRequest,
+    Protection,
+    RestorePlan,
+)
+from ...common.volumes import BACKUP, STANDBY
+from ...spec.deployment import Deployment
+from ..cluster.keys import Keys
+from ..cluster.model import encode_record
+from ..engine.image import Image
+from ..volumes.leader import read_current
+from ..volumes.store import Ask, VolumeStore
+from ..volumes.users import RefusedError
+from . import restore_plan
+
+#: How many machines try to read a repository before that counts as impossible.
+READERS = 2
+
+
+def put_protection(keys: Keys, record: Protection) -> e.Json:
+    """Return the operation of etcd that stores a record."""
+    return e.op_put(keys.protection(record.application), encode_record(replace(record, revision=0)))
+
+
+async def write_protection(client: e.Etcd, image: Image, record: Protection, guards: Iterable[e.Json] = ()) -> int:
+    """Store a record unless it has changed since the image was read. Returns etcd's revision, or 0."""
+    key = image.keys.protection(record.application)
+    result = await client.txn([e.if_mod(key, image.mod(key)), *guards], [put_protection(image.keys, record)])
+    return result.revision if result.succeeded else 0
+
+
+def may_interrupt(new: Operation, running: Operation | None) -> bool:
+    """Whether an operation may begin now. What brings an application back does not wait for a backup or a check."""
+    if running is None:
+        return True
+    if running.kind == RESTORE:  # of the volumes without an application, each may be somebody else's
+        return new.kind == RESTORE and running.stage != COMMITTED and bool(new.application)
+    return new.kind == RESTORE or (new.kind == MIGRATE and running.kind != MIGRATE)
+
+
+def begin(record: Protection, operation: Operation) -> Protection:
+    """Return the record with a new operation, which also starts what an interrupted one has stopped."""
+    return replace(record, operation=replace(operation, stopped=record.operation.stopped if record.operation else ()))
+
+
+def rank_readers(image: Image, application: str) -> list[str]:
+    """Return the ids of the present machines, first those that are most likely to reach an application's backups."""
+    backup = image.get_protection(application).backup
+    writers = {one.machine for one in backup.volumes} if backup else set()
+    having = {one.machine for one in image.volumes.values() if one.application == application and not one.copy_of}
+    return sorted(
+        image.presence, key=lambda one: (bool(image.presence[one].faults), one not in writers, one not in having, one)
+    )
+
+
+def _require_copy(kind: str, deployment: Deployment) -> None:
+    name = deployment.name
+    if not deployment.services:
+        raise RefusedError(
+            f"the cluster has no application {name}: see 'flotilla ls', or run this beside its compose file"
+        )
+    if kind == VERIFY[STANDBY] and not any(one.standby for one in deployment.services):
+        raise RefusedError(f"{name} has no standby: deploy it with one, such as x-flotilla: {{db: {{standby: 1m}}}}")
+    if kind != VERIFY[STANDBY] and not deployment.backup:
+        raise RefusedError(
+            f"{name} has no backups: deploy it with x-flotilla: {{backup: {{target: ..., password: ...}}}}"
+        )
+
+
+class Requests:
+    """Every call may raise ``EtcdError``, ``WorkError`` and ``RefusedError``."""
+
+    def __init__(self, client: e.Etcd, keys: Keys, ask: Ask) -> None:
+        self._etcd, self._keys, self._ask = client, keys, ask
+        self._volumes = VolumeStore(client, keys, ask)
+
+    async def wait(self, application: str, revision: int, seconds: float) -> Protection:
+        """Return an application's record as soon as its revision is not this one, or as it is after some seconds."""
+        listing = await self._etcd.range(key := self._keys.protection(application))
+        image = Image(self._keys, listing.kvs)
+        if revision and image.mod(key) == revision:
+            with suppress(TimeoutError):  # the client asks again
+                async with asyncio.timeout(seconds), aclosing(self._etcd.watch(key, listing.revision + 1)) as batches:
+                    while image.mod(key) == revision:
+                        for change in await anext(batches):
+                            image.apply(change)
+        return image.get_protection(application)
+
+    async def _list(self, image: Image, deployment: Deployment, settings: str) -> BackupList:
+        if not settings:
+            _require_copy(BACKUP, deployment)
+        failures, known = [], image.get_protection(deployment.name).get_repository_in_use(image.volumes.values())
+        for machine in rank_readers(image, deployment.name)[:READERS]:
+            if not (report := await self._ask(machine, MachineRequest.of(ListBackups(settings, known=known)))).failure:
+                return report.get(ListBackups)
+            failures.append(f"{image.host_name(machine)}: {report.failure}")
+        raise RefusedError(next(iter(failures), "no machine is present"))
+
+    async def list_backups(self, application: str, settings: str) -> BackupList:
+        """Return what an application's repository has. ``settings`` is as in an ``OperationRequest``."""
+        image = await self._volumes.read_image()
+        _release, deployment = await read_current(self._etcd, image, application)
+        return await self._list(image, deployment, settings or deployment.backup_settings)
+
+    async def _plan_restore(
+        self, image: Image, request: OperationRequest, deployment: Deployment, now: float
+    ) -> RestorePlan:
+        settings = request.settings or deployment.backup_settings
+        origin = request.origin or (
+            BACKUP if request.until else restore_plan.choose_origin(image, deployment.name, bool(settings))
+        )
+        lost = [
+            one.name
+            for one in image.volumes.values()
+            if one.application == deployment.name and restore_plan.is_lost(one, image)
+        ]
+        if origin == BACKUP and lost and deployment.services and not settings:
+            raise RefusedError(
+                f"{deployment.name} has neither backups nor a standby copy of {lost[0]}: bring its files with 'flotilla"
+                f" volume cp FOLDER {lost[0]}:', or begin without them: 'flotilla volume rm {lost[0]}'"
+            )
+        if origin == BACKUP:
+            copy = restore_plan.choose_backup(
+                (await self._list(image, deployment, settings)).backups, request, settings
+            )
+        else:
+            copy = restore_plan.find_copy(image, replace(request, origin=origin))
+        if copy.plan.origin == STANDBY and request.until and int(copy.plan.time) > request.until:
+            raise RefusedError(f"there is only {copy.plan.title}, and nothing is replaced: run this again to take that")
+        return restore_plan.plan_restore(image, request, copy, now)
+
+    async def submit(self, request: OperationRequest) -> Operation:
+        """Store an operation for the leader and return it; or return the one that has to end first."""
+        while True:
+            image, now = await self._volumes.read_image(), time.time()
+            if request.destination:
+                request = replace(request, application=restore_plan.find_owner(image, request.destination))
+            record = image.get_protection(request.application)
+            if known := record.find(request.token):
+                return known
+            operation = Operation(request.application, request.kind, request.token, now)
+            if record.operation and not request.dry_run and not may_interrupt(operation, record.operation):
+                return record.operation
+            _release, deployment = await read_current(self._etcd, image, request.application)
+            if request.kind == RESTORE:
+                operation = replace(operation, plan=await self._plan_restore(image, request, deployment, now))
+            else:
+                _require_copy(request.kind, deployment)
+            if request.dry_run or await write_protection(self._etcd, image, begin(record, operation)):
+                return operation

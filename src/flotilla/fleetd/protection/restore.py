@@ -1,0 +1,120 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The leader's part of a restore, and of repeating migrations.
+
+No service stops before all data are staged on their machines. The records get their next generation before the first
+volume is exchanged, so that after an interruption no service starts on a mixture of old and new data.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from dataclasses import replace
+
+from ...common.data_calls import DiscardStaged, InstallVolumes, StageVolumes
+from ...common.machine_requests import Call
+from ...common.protection import COMMITTED, STAGED, RestorePlan
+from ...common.volumes import advise_on_loss, format_aside_label
+from ...spec import order
+from ..cluster.model import Unit
+from ..volumes.leader import WorkError, run_together
+from ..volumes.migrations import list_pending
+from ..volumes.store import write_records
+from ..volumes.users import RefusedError, Users
+from .requests import put_protection
+from .restore_plan import list_commit
+from .run import Run
+
+log = logging.getLogger(__name__)
+
+
+async def _ask_all(run: Run, plan: RestorePlan, make: Callable[[RestorePlan], Call[None]]) -> None:
+    await run_together(*(run.leader.call(machine, make(plan.select(machine))) for machine in plan.machines))
+
+
+def _list_users(run: Run, plan: RestorePlan) -> list[Unit]:
+    """Return the units to stop: all of the application, or without one those that use the volumes."""
+    if run.name:
+        return run.list_units()
+    users = Users(run.image)
+    return [users.units[name] for name in users.of([replace(one.volume, machine=one.replaces) for one in plan.volumes])]
+
+
+async def _commit(run: Run, plan: RestorePlan) -> None:
+    engine = run.leader.engine
+    while run.operation.stage != COMMITTED:
+        new, gone, copies = list_commit(run.image, plan)
+        record = put_protection(engine.keys, replace(run.record, operation=replace(run.operation, stage=COMMITTED)))
+        seen, revision = (
+            engine.revision,
+            await write_records(run.leader.etcd, run.image, new, gone, run.guards, copies, [record]),
+        )
+        await engine.changed_since(revision - 1 if revision else seen)
+
+
+async def _prepare(run: Run, plan: RestorePlan, label: str) -> None:
+    """Stage, stop, and write the new records. Until that last step, a failure leaves all volumes as they were."""
+    if not run.operation.stage:
+        await run.note(progress=f"Preparing the data of {plan.title}")
+        await _ask_all(run, plan, StageVolumes)
+        await run.note(stage=STAGED)
+    list_commit(run.image, plan)
+    await run.stop_services(lambda: _list_users(run, plan))
+    for machine in {one.replaces for one in plan.volumes} - {""}:
+        await run.leader.await_fence(machine)
+    # a machine that is new to the volumes gets them now, as their units come as soon as the records say so
+    await _ask_all(
+        run,
+        plan,
+        lambda own: InstallVolumes(
+            own, run.token, label, dry_run=any(v.replaces == v.volume.machine for v in own.volumes)
+        ),
+    )
+    await _commit(run, plan)
+
+
+async def _discard(run: Run, plan: RestorePlan) -> None:
+    try:
+        await _ask_all(run, plan, DiscardStaged)
+    except WorkError as error:
+        log.warning("a restore of %s may have left staged data, which the next one removes: %s", run.name, error)
+
+
+async def restore(run: Run) -> None:
+    """Give volumes the data of the operation's plan, and set aside what they have."""
+    plan, label = run.operation.plan, format_aside_label(run.operation.begun)
+    if run.operation.stage != COMMITTED:
+        try:
+            await _prepare(run, plan, label)
+        except (WorkError, RefusedError) as error:
+            await _discard(run, plan)
+            raise WorkError(f"{error}. Nothing was replaced.") from None
+    try:
+        await _ask_all(run, plan, lambda own: InstallVolumes(own, run.token, label))
+    except WorkError as error:
+        raise WorkError(
+            f"{error}. No service starts until all volumes are exchanged: run the same command again"
+        ) from None
+    result = [f"{', '.join(sorted({one.volume.name for one in plan.volumes}))}: now with the data of {plan.title}."]
+    if run.name and run.list_units() and not run.operation.stopped and not run.operation.result:
+        result.append(f"The services were stopped, and stay so: run 'flotilla -p {run.name} start'.")
+    await run.note(result=tuple(result))
+    await run.start_services(waits=not plan.left)
+    if plan.left:
+        raise WorkError(f"Services still wait for {plan.left[0]}: {advise_on_loss(plan.left[0], run.name)}")
+
+
+async def repeat_migrations(run: Run) -> None:
+    """Run the migrations that the data lack after a failover, while the services that wait for them are stopped."""
+
+    def list_dependants() -> list[Unit]:
+        found = {run.image.units[name].mark("Service") for name in list_pending(run.image, run.name)}
+        for service in order.in_order(run.deployment.services):
+            found |= {service.name} if found.intersection(service.waits_for) else set()
+        return [one for one in run.list_units() if one.mark("Service") in found]
+
+    await run.stop_services(list_dependants)
+    await run.start_services()

@@ -1,0 +1,333 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Plans a restore: which volumes get the data of which copy, and on which machines. Pure, but for new ids."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from ...common.protection import UPLOAD, VOLUME, Backup, OperationRequest, RestoredVolume, RestorePlan, SavedVolume
+from ...common.volumes import BACKUP, STANDBY, StoredSnapshot, Volume, covers, format_aside_label, is_folder, time_text
+from ..cluster.model import LAUNCHED
+from ..engine.host import counted
+from ..engine.image import Image
+from ..volumes.migrations import list_undone
+from ..volumes.users import RefusedError, Users
+
+
+@dataclass(frozen=True)
+class Copy:
+    """What a restore takes its data from.
+
+    :ivar plan: says which copy it is, and has no volumes
+    :ivar volumes: each with the name of the volume that is to get it
+    :ivar machine: the id of the only one that can read it, or ""
+    :ivar migrations: those that its data are known to have had
+    """
+
+    plan: RestorePlan
+    volumes: Sequence[tuple[str, SavedVolume]]
+    machine: str = ""
+    migrations: Mapping[str, str] = field(default_factory=dict)
+
+
+def is_lost(volume: Volume, image: Image) -> bool:
+    """Whether a volume's machine is away, or lacks its data."""
+    return volume.missing or image.is_gone(volume.machine)
+
+
+def choose_backup(backups: Sequence[Backup], request: OperationRequest, settings: str) -> Copy:
+    """Return the newest backup until the request's time. Times are listed in whole seconds. Raises RefusedError."""
+    name = request.application
+    if not backups:
+        raise RefusedError(f"{name} has no backup yet: make one with 'flotilla -p {name} backup'")
+    if not (earlier := [one for one in backups if not request.until or int(one.time) <= request.until]):
+        raise RefusedError(
+            f"{name} has no backup until {time_text(request.until)}; the oldest is of {time_text(backups[0].time)}:"
+            f" give a later time, from 'flotilla -p {name} backup ls'"
+        )
+    backup = earlier[-1]
+    plan = RestorePlan(BACKUP, name, time=backup.time, settings=settings)
+    return Copy(plan, [(one.name, one) for one in backup.volumes], backup.local_to, backup.migrations)
+
+
+def find_standby(image: Image, application: str, machine: str = "") -> StoredSnapshot | None:
+    """Return the newest standby copy of an application on a machine that is present, or on this one."""
+    copies = (one for one in image.snapshots.values() if one.application == application and one.is_copy)
+    usable = (
+        one for one in copies if one.generations and not image.is_gone(one.machine) and machine in ("", one.machine)
+    )
+    return max(usable, key=lambda one: one.name, default=None)
+
+
+def choose_origin(image: Image, application: str, has_backups: bool) -> str:
+    """Return STANDBY if an application has no backups, or has lost data of which that copy is newer; else BACKUP."""
+    copy, backup = find_standby(image, application), image.get_protection(application).backup
+    if copy is None or not has_backups:
+        return STANDBY if copy else BACKUP
+    has_lost = any(is_lost(one, image) and not copy.lacks([one]) for one in image.volumes.values())
+    return STANDBY if has_lost and copy.time > (backup.time if backup else 0) else BACKUP
+
+
+def _describe_standby(copy: StoredSnapshot, names: Mapping[str, str]) -> Copy:
+    plan = RestorePlan(STANDBY, copy.application, time=copy.time, snapshot=copy.name)
+    volumes = [(name, SavedVolume(source, copy.source, copy.ids.get(source, ""))) for name, source in names.items()]
+    return Copy(plan, volumes, copy.machine, copy.migrations)
+
+
+def _find_volumes(image: Image, request: OperationRequest) -> Copy:
+    """Return the volume that a request names; without a destination also those that were set aside with it."""
+    rows, name = (image.found | image.volumes).values(), request.source
+    found = [one for one in rows if one.name == name and request.machine in ("", one.machine)]
+    if not request.destination:
+        found = [one for one in found if one.copy_of or one.key not in image.volumes]
+    elif not found and request.machine and is_folder(name):
+        found = [Volume(name, request.machine)]
+    if len(found) != 1:
+        hint = "say with --machine which one is meant" if found else "give the name of one from 'flotilla volume ls'"
+        raise RefusedError(f"the cluster has {'several copies' if found else 'no copy'} called {name}: {hint}")
+    (first,) = found
+    together = [
+        v for v in rows if (v.machine, v.application, v.label) == (first.machine, first.application, first.label)
+    ]
+    volumes = [
+        (request.destination or one.copy_of or one.name, SavedVolume(one.name, one.machine, size=one.size))
+        for one in (together if first.label and not request.destination else found)
+    ]
+    return Copy(RestorePlan(VOLUME, request.application), volumes, first.machine)
+
+
+def find_copy(image: Image, request: OperationRequest) -> Copy:
+    """Return the copy that a request means, unless that is a backup. Raises RefusedError."""
+    if request.origin == UPLOAD:
+        return Copy(
+            RestorePlan(UPLOAD, request.application), [(request.destination, SavedVolume("", ""))], request.machine
+        )
+    original = request.source.removesuffix(f".{STANDBY}")
+    owners = [
+        one.application
+        for one in image.snapshots.values()
+        if original != request.source and original in one.generations
+    ]
+    if request.origin == VOLUME and not owners:
+        return _find_volumes(image, request)
+    if (copy := find_standby(image, owners[0] if owners else request.application, request.machine)) is None:
+        raise RefusedError(
+            f"no present machine has a standby copy of {original or request.application}: see 'flotilla volume ls'"
+        )
+    names = {request.destination: original} if request.destination else {name: name for name in copy.generations}
+    return _describe_standby(copy, names)
+
+
+def find_owner(image: Image, name: str) -> str:
+    """Return the application that uses the volume of this name, or else owns it; "" for none."""
+    users, volumes = Users(image), [one for one in (image.found | image.volumes).values() if one.name == name]
+    owners = [*(users.units[unit].application for unit in users.of(volumes)), *(one.application for one in volumes)]
+    return next(filter(None, owners), "")
+
+
+class _Planner:
+    def __init__(self, image: Image, request: OperationRequest, copy: Copy, now: float) -> None:
+        self._image, self._request, self._copy, self._now = image, request, copy, now
+        self._name, self._users = request.application, Users(image)
+        self._units = [one for one in self._users.units.values() if self._name and one.application == self._name]
+        own = (one for one in image.volumes.values() if one.application == self._name and not one.copy_of)
+        named = (one for one in image.volumes.values() if one.name == request.destination)
+        self._current = {one.key: one for one in (*own, *named, *self._users.list_data(self._name))}
+        self._targets: dict[tuple[str, str], str] = {}
+
+    def _select(self) -> list[tuple[str, SavedVolume]]:
+        names = {name for name, _source in self._copy.volumes}
+        wanted = {name if name in names else f"{self._name}_{name}": name for name in self._request.volumes}
+        if unknown := sorted(wanted.keys() - names):
+            raise RefusedError(f"that copy has no volume {wanted[unknown[0]]}: give some of {', '.join(sorted(names))}")
+        return [one for one in self._copy.volumes if one[0] in (wanted or names)]
+
+    def _match(self) -> Iterator[tuple[str, SavedVolume, Volume | None]]:
+        """Yield each volume of the copy with the one that it replaces. Replicas have one name on several machines."""
+        free, waiting = dict(self._current), self._select()
+        if self._request.destination and not self._copy.machine and sum(key[1] == waiting[0][0] for key in free) > 1:
+            raise RefusedError(f"several machines have a {waiting[0][0]}: say with --machine which one is meant")
+        for is_meant in (
+            lambda one, source: one.id and one.id == source.id,
+            lambda one, source: one.machine == (source.machine or self._copy.machine),
+            lambda one, _source: one.key in self._image.volumes,
+        ):
+            for name, source in list(waiting):
+                if found := next((one for one in free.values() if one.name == name and is_meant(one, source)), None):
+                    waiting.remove((name, source))
+                    yield name, source, free.pop(found.key)
+        if self._request.destination or not self._units:
+            yield from ((name, source, None) for name, source in waiting)
+
+    def _choose_for_new(self, name: str, source: SavedVolume) -> str:
+        """What was on one machine comes to one machine."""
+        image = self._image
+        usable = sorted(one.id for one in image.machines().values() if not (one.draining or one.faults))
+        if ("", source.machine) not in self._targets:
+            ranked = sorted(usable, key=lambda one: (one in self._targets.values(), one != source.machine))
+            self._targets["", source.machine] = self._copy.machine or self._request.machine or next(iter(ranked), "")
+        if not (machine := self._targets["", source.machine]):
+            raise RefusedError(
+                f"no machine can take {name}, as all are drained or have faults: choose one with --machine"
+            )
+        if (machine, name) in image.volumes:
+            raise RefusedError(f"{name} belongs to another application by now: restore only the other volumes")
+        return machine
+
+    def _choose_for_group(self, volume: Volume) -> str:
+        """Return the machine on which the services of a volume go on."""
+        image, group = self._image, self._users.group(volume)
+        needed = {name for unit in self._users.of(group) for name in self._users.units[unit].needs.data}
+        # some may have been restored before
+        beside = [v.machine for v in self._current.values() if v.name in needed and volume.machine in v.previous]
+        wanted = self._copy.machine or (volume.machine if not image.is_gone(volume.machine) else self._request.machine)
+        if (wanted := wanted or next(iter(beside), "")) == volume.machine:
+            return wanted
+        refusals = self._users.refusals(group, later=True)
+        refusals |= {
+            machine: "gets another of that name" for key, machine in self._targets.items() if key[1] == volume.name
+        }
+        if wanted and (why := refusals.get(wanted, "is not present")):
+            hint = "; bring the copy to its machine with 'flotilla volume move'" * (self._copy.plan.origin == VOLUME)
+            raise RefusedError(f"{volume.name} cannot be restored on {image.host_name(wanted)}, which {why}{hint}")
+        if not (wanted := wanted or next((one for one, why in refusals.items() if not why), "")):
+            raise RefusedError(
+                f"{volume.name} has no machine to be restored on: {counted(refusals.values()) or 'add one'}"
+            )
+        return wanted
+
+    def _replace(self, old: Volume) -> Volume:
+        """Return the record that takes the place of another."""
+        if old.key not in self._image.volumes:
+            return old
+        if old.target:
+            raise RefusedError(
+                f"{old.name} is moving: wait for that, or end it with 'flotilla volume move --cancel {old.name}'"
+            )
+        units = (self._users.units[name] for name in self._users.of([old]))
+        if others := [one.name for one in units if one.application != self._name and one.desired == LAUNCHED]:
+            raise RefusedError(f"{others[0]} uses {old.name} too: first stop that with 'fleetctl stop {others[0]}'")
+        if old.key not in self._targets:
+            self._targets |= dict.fromkeys((one.key for one in self._users.group(old)), self._choose_for_group(old))
+        return succeed(old, self._targets[old.key], self._now)
+
+    def _list_volumes(self) -> Iterator[RestoredVolume]:
+        undone = list_undone(self._image, self._name, self._copy.migrations) if self._name else {}
+        origin, pooled = (
+            self._copy.plan.origin,
+            {name for one in self._units if one.needs.standby for name in one.needs.data},
+        )
+        for name, source, old in self._match():
+            if old and origin == VOLUME and (source.machine, source.name) == old.key:
+                raise RefusedError(f"{name} cannot be copied onto itself: give another name")
+            if origin == STANDBY and is_folder(name):
+                raise RefusedError(f"a standby copy cannot be copied to the folder {name}: give the name of a volume")
+            new = self._replace(old) if old else Volume(name, self._choose_for_new(name, source), self._name)
+            is_global = old is not None and old.key not in self._image.volumes
+            new = replace(
+                new,
+                used=True,
+                id="" if is_global else new.id or secrets.token_hex(8),
+                size=source.size or new.size,
+                undone=undone,
+            )
+            replaces = old.machine if old else new.machine * (new.key in self._image.found)
+            yield RestoredVolume(
+                new, source, replaces, is_global, origin == STANDBY or (name in pooled and origin != UPLOAD)
+            )
+
+    def _list_left(self, volumes: Sequence[RestoredVolume]) -> list[Volume]:
+        """Return the volumes in use that the copy does not replace. None that is sound is parted from its group."""
+        used = (one for one in self._current.values() if self._users.of([one]) or not self._units)
+        left = [
+            v for v in used if not any(v.machine == one.replaces and covers(one.volume.name, v.name) for one in volumes)
+        ]
+        for one in left:
+            if not is_lost(one, self._image) and self._targets.get(one.key, one.machine) != one.machine:
+                there = self._image.host_name(self._targets[one.key])
+                raise RefusedError(
+                    f"that copy is on {there}, and lacks {one.name}, which has to be beside it: first run 'flotilla"
+                    f" volume move {one.name} {there}'"
+                    if self._copy.plan.origin != STANDBY
+                    else f"that copy is on {there}, and lacks {one.name}, which has to be beside it: copy it to"
+                    " a new volume with 'flotilla volume cp', and restore from that"
+                )
+        return left if self._name else []
+
+    def _explain(self, plan: RestorePlan, left: Sequence[Volume]) -> Iterator[str]:
+        host = self._image.host_name
+        for one in plan.volumes:
+            old = self._current.get((one.replaces, one.volume.name))
+            kept = (
+                f"; what {host(one.replaces)} has of it is set aside"
+                if one.replaces and not (old and old.missing)
+                else ""
+            )
+            title = replace(plan, volumes=(one,)).title
+            yield f"{one.volume.name} on {host(one.volume.machine)} gets the data of {title}{kept}."
+            if old and plan.origin == BACKUP and one.source.id not in ("", old.id):
+                yield f"That backup is of an earlier volume called {old.name}, or of another cluster."
+        for volume in left:
+            if volume.name in plan.left:
+                yield f"{volume.name} is lost and not in that copy, so its services go on waiting."
+            elif not self._request.destination:
+                yield f"{volume.name} is not restored, and stays as it is."
+        if any(one.desired == LAUNCHED and not one.is_job for one in self._units):
+            yield f"The services of {self._name} stop for the exchange, and start again."
+        if undone := sorted(self._users.units[name].mark("Service") for name in plan.volumes[0].volume.undone):
+            yield f"{', '.join(undone)} will run again, as these data may lack it; to avoid it, roll back first."
+
+    def plan(self) -> RestorePlan:
+        if self._copy.machine and self._image.is_gone(self._copy.machine):
+            raise RefusedError(
+                f"that copy is on {self._image.host_name(self._copy.machine)}, which is not present: bring it back"
+            )
+        if not (volumes := tuple(self._list_volumes())):
+            names = ", ".join(sorted({name for name, _source in self._copy.volumes}))
+            raise RefusedError(f"{self._name} has none of the volumes in that copy ({names}): choose another one")
+        left = self._list_left(volumes)
+        lost = tuple(one.name for one in left if is_lost(one, self._image) and self._users.of([one]))
+        plan = replace(self._copy.plan, volumes=volumes, left=lost)
+        return replace(plan, lines=tuple(self._explain(plan, left)))
+
+
+def succeed(old: Volume, machine: str, now: float) -> Volume:
+    """Return the record of a volume that gets other data on a machine. Any other machine sets aside what it has."""
+    new = replace(old.identity, machine=machine, generation=old.generation + 1, size=old.size, kept_until=0)
+    if machine == old.machine:
+        return replace(new, leftovers=old.leftovers)
+    previous = tuple(sorted({*old.previous, old.machine} - {machine}))
+    return replace(new, previous=previous, leftovers={**old.leftovers, old.machine: format_aside_label(now)})
+
+
+def plan_restore(image: Image, request: OperationRequest, copy: Copy, now: float) -> RestorePlan:
+    """Return what a restore from a copy would do. Raises RefusedError.
+
+    :param now: seconds since the epoch, which name what is set aside
+    """
+    return _Planner(image, request, copy, now).plan()
+
+
+def list_commit(image: Image, plan: RestorePlan) -> tuple[list[Volume], list[Volume], list[StoredSnapshot]]:
+    """Return the records to write and to remove when a restore takes effect, and those of standby copies.
+
+    A standby copy of lost data may be newer than what is restored, and is kept. Raises RefusedError.
+    """
+    new, gone, lost = [], [], []
+    for one in (one for one in plan.volumes if not one.is_global):
+        volume, old = one.volume, image.volumes.get((one.replaces, one.volume.name))
+        is_taken = volume.key in image.volumes and volume.machine != one.replaces
+        if is_taken or (old.generation if old else 0) != volume.generation - 1 or (old and old.token):
+            raise RefusedError(f"{volume.name} has moved or changed meanwhile, and nothing is replaced: try again")
+        new.append(volume)
+        # the record of the folder around them stands for these from now on
+        gone += [v for v in image.volumes.values() if v.machine == one.replaces and covers(volume.name, v.name)]
+        lost += [old] if old and is_lost(old, image) else []
+    copies = (one for one in image.snapshots.values() if one.is_copy and one.name != plan.snapshot)
+    orphaned = [one.orphan(names) for one in copies if (names := [v.name for v in lost if not one.lacks([v])])]
+    return new, gone, orphaned

@@ -1,0 +1,216 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What all operations need: their record in etcd, and stopping and starting an application's services in order."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from ... import etcd as e
+from ...common.protection import Operation, Protection
+from ...common.releases import JOB_FINISH_SECONDS, Release
+from ...common.unit.actions import StepWait, WantedUnit, plan_actions
+from ...spec import order
+from ...spec.deployment import Deployment
+from ..cluster.model import INACTIVE, LAUNCHED, LOADED, JobState, Unit, encode_unit
+from ..engine.image import Image
+from ..releases.observe import observe, with_names
+from ..volumes.leader import Leader, WorkError, read_current
+from ..volumes.migrations import list_pending
+from .requests import write_protection
+
+#: Seconds that services may take to stop, beside their own grace.
+STOP_SECONDS = 120.0
+WRITE_UNITS = 32  # in one transaction
+
+
+class InterruptedOperationError(Exception):
+    """Another operation has taken this one's place."""
+
+
+def sort_into_steps(units: Iterable[Unit], deployment: Deployment) -> list[list[str]]:
+    """Return the names of units in the order in which they start, those of one step together; timers come last."""
+    levels, steps = order.levels(deployment.services), dict[tuple[bool, int], list[str]]()
+    for unit in units:
+        steps.setdefault((unit.name.endswith(".timer"), levels.get(unit.mark("Service"), 0)), []).append(unit.name)
+    return [sorted(steps[key]) for key in sorted(steps)]
+
+
+def list_running(image: Image, names: Collection[str]) -> list[str]:
+    """Return those of these units that a present machine runs, or is still told to run."""
+    told = (key for key, one in image.assigns.items() if one.desired == LAUNCHED and not image.is_gone(key[0]))
+    active = (key for key, one in image.states.items() if one.active not in ("inactive", "failed"))
+    return sorted({name for _machine, name in (*told, *active) if name in names})
+
+
+def has_stopped_service(image: Image, application: str, besides: Collection[str] = ()) -> bool:
+    """Whether a person has stopped a service with data, without which a migration could not run."""
+    own = (one for one in image.units.values() if one.application == application and one.name not in besides)
+    return any(one.desired == LOADED and one.needs.data and not one.is_job for one in own)
+
+
+class Run:
+    """One operation on the leader. All methods raise ``WorkError``, ``EtcdError`` and InterruptedOperationError."""
+
+    def __init__(self, leader: Leader, operation: Operation) -> None:
+        self.leader, self.name, self.token = leader, operation.application, operation.token
+        self.release, self.deployment = Release(), Deployment(self.name)
+
+    @property
+    def image(self) -> Image:
+        return self.leader.engine.image
+
+    @property
+    def record(self) -> Protection:
+        return self.image.get_protection(self.name)
+
+    @property
+    def operation(self) -> Operation:
+        """The operation as it is stored now."""
+        if (operation := self.record.operation) is None or operation.token != self.token:
+            raise InterruptedOperationError
+        return operation
+
+    @property
+    def guards(self) -> list[e.Json]:
+        """The conditions that this engine leads, and that this operation is the application's."""
+        key = self.image.keys.protection(self.operation.application)
+        return [self.leader.engine.guard, e.if_mod(key, self.image.mod(key))]
+
+    async def read_release(self) -> None:
+        """Bring ``release`` and ``deployment`` up to date."""
+        self.release, self.deployment = await read_current(self.leader.etcd, self.image, self.name)
+
+    async def try_write(self, record: Protection, *guards: e.Json) -> bool:
+        """Store the record unless something has changed, and return when the engine knows more than before."""
+        seen = self.leader.engine.revision
+        revision = await write_protection(self.leader.etcd, self.image, record, [*self.guards, *guards])
+        await self.leader.engine.changed_since(revision - 1 if revision else seen)
+        return bool(revision)
+
+    async def change(self, change: Callable[[Protection], Protection]) -> None:
+        """Change the application's record as it is now."""
+        while not await self.try_write(change(self.record)):
+            pass
+
+    async def note(self, **fields: Any) -> None:
+        """Change fields of the operation."""
+        await self.change(lambda record: replace(record, operation=replace(self.operation, **fields)))
+
+    async def wait_until(self, condition: Callable[[], object], seconds: float | None = None) -> bool:
+        """Return whether a condition on the registry has come to hold within so many seconds."""
+        with suppress(TimeoutError):  # the result says so
+            async with asyncio.timeout(seconds):
+                while not condition():
+                    await self.leader.engine.changed_since(self.leader.engine.revision)
+        return bool(condition())
+
+    def _is_released(self) -> bool:
+        return self.name not in self.image.applications or not self.image.applications[self.name].active
+
+    async def await_release(self) -> None:
+        """Return when no release is deployed or watched, which would take a stop for a failure."""
+        if not self._is_released():
+            await self.note(progress="Waiting for the end of the release")
+            await self.wait_until(self._is_released)
+        await self.read_release()
+
+    def list_units(self) -> list[Unit]:
+        """Return the units of the application's services; those of proxies go on."""
+        own = (one for one in self.image.units.values() if one.application == self.name and one.desired != INACTIVE)
+        return [one for one in own if self.deployment.service(one.mark("Service"))]
+
+    async def _set_state(self, names: Sequence[str], state: JobState) -> None:
+        """Write units with a state. A migration that is written runs again."""
+        engine, keys = self.leader.engine, self.image.keys
+        while names:
+            units = [self.image.units[name] for name in names[:WRITE_UNITS] if name in self.image.units]
+            if units := [one for one in units if one.is_job or one.desired not in (state, INACTIVE)]:
+                guards = [*self.guards, *(e.if_mod(keys.unit(one.name), one.revision) for one in units)]
+                puts = [e.op_put(keys.unit(one.name), encode_unit(replace(one, desired=state))) for one in units]
+                seen, result = engine.revision, await self.leader.etcd.txn(guards, puts)
+                await engine.changed_since(result.revision - 1 if result.succeeded else seen)
+                if not result.succeeded:
+                    continue
+            names = names[WRITE_UNITS:]
+
+    def _list_steps(self, names: Iterable[str]) -> list[list[str]]:
+        return sort_into_steps((self.image.units[name] for name in names if name in self.image.units), self.deployment)
+
+    def _list_running_jobs(self) -> list[str]:
+        jobs = {one.name for one in self.list_units() if one.is_job}
+        return [one.name for one in self.image.states.values() if one.name in jobs and one.active == "activating"]
+
+    async def stop_services(self, choose: Callable[[], Iterable[Unit]] | None = None) -> None:
+        """Stop all services, or the chosen units, each before those that it depends on. Running jobs may finish."""
+        while True:
+            await self.await_release()
+            key, units = self.image.keys.application(self.name), (choose or self.list_units)()
+            names = {
+                *self.operation.stopped,
+                *(one.name for one in units if one.desired == LAUNCHED and not one.is_job),
+            }
+            operation = replace(
+                self.operation, stopped=tuple(sorted(names)), progress="Stopping the services" * bool(names)
+            )
+            if self._is_released() and await self.try_write(
+                replace(self.record, operation=operation), e.if_mod(key, self.image.mod(key))
+            ):
+                break
+        await self._stop([name for name in names if name.endswith(".timer")])
+        if not await self.wait_until(lambda: not self._list_running_jobs(), JOB_FINISH_SECONDS):
+            raise WorkError(f"the job {self._list_running_jobs()[0]} is still running: try again when it has ended")
+        for step in reversed(self._list_steps(names)):
+            await self._stop(step)
+
+    async def _stop(self, names: Sequence[str]) -> None:
+        seconds = STOP_SECONDS + max((one.stop_timeout for one in self.deployment.services), default=0)
+        await self._set_state(names, LOADED)
+        if not await self.wait_until(lambda: not list_running(self.image, names), seconds):
+            name = list_running(self.image, names)[0]
+            raise WorkError(f"{name} has not stopped within {seconds:.0f} s: see 'fleetctl status {name}'")
+
+    async def _await_up(self, names: Collection[str]) -> str:
+        """Return why one of these units does not come up, or "" when all are."""
+        engine, seen = self.leader.engine, observe(self.image, names)
+        wanted = [WantedUnit(name, LAUNCHED, one.options, frozenset()) for name, one in seen.units.items()]
+        wait = StepWait(plan_actions(wanted, seen.units), self.release.timeout, time.monotonic(), ())
+        while not (failure := wait.update(observe(self.image, names), time.monotonic())) and wait.pending:
+            with suppress(TimeoutError):  # the wait looks at the clock
+                async with asyncio.timeout(wait.wake_at - time.monotonic()):
+                    await engine.changed_since(engine.revision)
+            await asyncio.sleep(0.02)  # changes that come together are judged together
+        return with_names(self.image, failure.text) if failure else ""
+
+    async def start_services(self, waits: bool = True) -> None:
+        """Start what was stopped, and the migrations that the data lack, each after what it depends on is up.
+
+        After a failure the other services are started all the same, and no further migration is.
+
+        :param waits: False if some are known to wait for their data
+        """
+        stopped, failure = self.operation.stopped, ""
+        is_held = not waits or has_stopped_service(self.image, self.name, stopped)
+        jobs = set() if is_held else list_pending(self.image, self.name)
+        if not (stopped or jobs):
+            return
+        await self.note(progress="Starting the services")
+        # after a failover the database has yet to come up
+        running = [
+            one.name
+            for one in self.list_units()
+            if jobs and one.desired == LAUNCHED and one.needs.data and not one.is_job
+        ]
+        for step in self._list_steps({*stopped, *jobs, *running}):
+            await self._set_state([name for name in step if not (failure and name in jobs)], LAUNCHED)
+            failure = failure or (await self._await_up(step) if waits else "")
+        await self.note(stopped=())
+        if failure:
+            raise WorkError(f"{failure.rstrip('.')}: see 'flotilla -p {self.name} logs'" if self.name else failure)

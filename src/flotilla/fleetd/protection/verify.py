@@ -1,0 +1,181 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Proves a standby copy or a backup: reads all of it, starts a clone of it, runs the user's checks, and removes it."""
+
+from __future__ import annotations
+
+import json
+import secrets
+import time
+from dataclasses import replace
+
+from ...client.errors import VersionError
+from ...common.data_calls import HashSnapshot
+from ...common.machine_requests import RUN_COMMAND, VolumeTask
+from ...common.protection import CHECK, Operation, RestorePlan
+from ...common.releases import Application, Clone
+from ...common.volumes import BACKUP, STANDBY, StoredSnapshot, Verification
+from ...plan.errors import PlanError
+from ...plan.isolation import name_service
+from ...spec.protection import VerifySettings
+from ...spec.request import Deploy, Policy, ReleaseRequest
+from ..cluster.files import FileError
+from ..releases.admission import Admission
+from ..releases.clones import list_copies
+from ..releases.observe import find_exit
+from ..releases.store import ConflictError
+from ..volumes.leader import WorkError, run_together
+from ..volumes.readiness import Readiness
+from ..volumes.status import judge_placement
+from ..volumes.users import Users
+from .backup import check_repository
+from .run import Run
+
+AUTHOR = "the cluster"
+#: Seconds for which the clone's replicas have to keep running once all are up.
+MONITOR_SECONDS = 5
+
+
+class UntriedError(WorkError):
+    """Why a copy could not be tried, which says nothing about the copy."""
+
+
+def name_clone(application: str) -> str:
+    """Return the name of the clone that verifies an application."""
+    return f"{application[:57]}-verify"
+
+
+async def _submit(admission: Admission, name: str, request: ReleaseRequest, copy: RestorePlan | None = None) -> None:
+    try:
+        await admission.store_release(name, request, copy)
+    except (PlanError, ConflictError, FileError, VersionError) as error:
+        raise UntriedError(f"the clone {name} is refused: {'; '.join(map(str, error.args))}") from None
+
+
+async def remove_clone(admission: Admission, clone: Application) -> None:
+    """Have a clone removed with its data, without waiting for that. Raises WorkError."""
+    await _submit(admission, clone.name, ReleaseRequest(clone.base, secrets.token_hex(8), AUTHOR, remove=True))
+
+
+async def _clear(run: Run, admission: Admission) -> None:
+    """Return when no clone of a verification is left."""
+
+    def find() -> Application | None:
+        found = run.image.applications.get(name_clone(run.name))
+        return found if found and found.clone and found.clone.verification else None
+
+    await run.wait_until(lambda: (one := find()) is None or not one.lock_holder)
+    if clone := find():
+        await remove_clone(admission, clone)
+        await run.note(progress="Removing the clone")
+        await run.wait_until(lambda: (one := find()) is None or not one.active)
+    if find():
+        raise UntriedError(f"its clone is left: remove it with 'flotilla -p {name_clone(run.name)} down'")
+
+
+async def _compare(run: Run, copy: StoredSnapshot) -> None:
+    """Fail if a standby copy differs from the snapshot that it was made of. It is then set aside, and made anew."""
+    leader, call, host = run.leader, HashSnapshot(run.name, copy.name), run.image.host_name
+    machines = [copy.machine] if run.image.is_gone(copy.source) else [copy.machine, copy.source]
+    hashes = await run_together(*(leader.call(one, call) for one in machines))
+    if not all(hashes):
+        raise UntriedError("its snapshot was replaced meanwhile: try again")
+    if names := [name for name, digest in hashes[-1].items() if hashes[0].get(name) != digest]:
+        await leader.amend(copy.key, lambda one: one.orphan(one.generations))
+        raise WorkError(
+            f"{', '.join(names)} differs between {host(copy.machine)} and {host(copy.source)}, so a disk has"
+            " damaged it; the cluster sets the copy aside and makes a new one: check both disks, and verify again"
+        )
+
+
+async def _read_standby(run: Run) -> None:
+    await run.note(progress="Checking the standby machine, and comparing its copy")
+    users = Users(run.image)
+    if (own := users.protected.get(run.name)) is None or own.copy is None:
+        raise UntriedError("it has no standby copy: see 'flotilla volume ls'")
+    if why := judge_placement(own, own.copy, users, run.image):
+        raise UntriedError(why)
+    report = (await Readiness(run.leader).ask(own.copy.machine, [own], users))[run.name]
+    lacking = [*["its copy"] * (not report.has_copy), *(f"the image {name}" for name in report.missing_images)]
+    if report.obstacle or lacking:
+        why = report.obstacle or f"lacks {lacking[0]}: verify again when the cluster has brought it back"
+        raise WorkError(f"its standby machine {run.image.host_name(own.copy.machine)} {why}")
+    await _compare(run, run.leader.snapshot(own.copy.machine, run.name))
+
+
+async def _read_repository(run: Run) -> None:
+    """It counts as the monthly check, too."""
+    await check_repository(run)
+    check = Operation(run.name, CHECK, "", run.operation.begun, ended=time.time())
+    await run.change(lambda record: replace(record, ended={**record.ended, CHECK: check}))
+
+
+async def _start_clone(run: Run, admission: Admission, copy: RestorePlan) -> None:
+    name, settings = name_clone(run.name), run.deployment.verify or VerifySettings()
+    deployment = replace(run.deployment, services=[replace(one, monitor=None) for one in run.deployment.services])
+    # its services ask for the labels that the source's built images have
+    pins = tuple(replace(one, built_from="") for one in run.release.images)
+    deploy = Deploy(deployment, pins, clone=Clone(run.name, allow=tuple(settings.allow), verification=run.token))
+    policy = Policy(run.release.timeout, MONITOR_SECONDS, rollback=False)
+    await _submit(admission, name, ReleaseRequest((0, 0), secrets.token_hex(8), AUTHOR, "", policy, deploy), copy)
+    await run.note(progress=f"Starting {copy.title} as the clone {name}")
+    await run.wait_until(lambda: not run.image.applications.get(name, Application(name)).active)
+    if (status := run.image.applications.get(name, Application(name)).latest) is None:
+        raise UntriedError("its clone was removed meanwhile: verify again")
+    if status.has_failed:
+        raise WorkError("\n  ".join([f"{copy.title} does not start: {status.message}", *status.logs[-5:]]))
+    running = {
+        run.image.units[key[1]].mark("Service")
+        for key, one in run.image.states.items()
+        if one.sub == "running" and key[1] in run.image.units
+    }
+    services = (one for one in run.deployment.services if one.name in running and not one.ends)
+    if failure := find_exit(run.image, [f"{name_service(one.name, run.name, name)}@1.service" for one in services]):
+        raise WorkError(
+            f"{failure.unit} exits on {copy.title}: see its journal on {run.image.host_name(failure.machine)}"
+        )
+
+
+async def _run_checks(run: Run, copy: RestorePlan) -> None:
+    for service, command in (run.deployment.verify or VerifySettings()).check.items():
+        await run.note(progress=f"Running the check of {service}")
+        unit = f"{name_service(service, run.name, name_clone(run.name))}@1.service"
+        machine = next((one for one, name in run.image.states if name == unit), "")
+        try:
+            if (
+                not machine
+                or not (await run.leader.do(machine, [VolumeTask(RUN_COMMAND, unit, command=json.dumps(command))]))[
+                    0
+                ].exists
+            ):
+                raise WorkError("it has no running container")
+        except WorkError as error:
+            hint = f"look at the data with 'flotilla up -p NAME --clone {run.name}', or correct verify.check"
+            raise WorkError(f"the check of {service} fails on {copy.title} ({error}): {hint}") from None
+
+
+async def verify(run: Run, admission: Admission, origin: str) -> None:
+    """Verify an application's STANDBY or newest BACKUP, and record the result."""
+    await _clear(run, admission)
+    await run.await_release()
+    if (copy := list_copies(run.image, run.deployment).get(origin)) is None or not copy.volumes:
+        hint = f"run 'flotilla -p {run.name} backup'" if origin == BACKUP else "see 'flotilla volume ls'"
+        raise UntriedError(f"{run.name} has no {'backup' if origin == BACKUP else 'standby copy'} to start: {hint}")
+    place = copy.machines[0] if origin == STANDBY else run.record.repository
+    result = Verification(0, "", place, tuple(one.source.id for one in copy.volumes))
+    try:
+        await (_read_standby if origin == STANDBY else _read_repository)(run)
+        await _start_clone(run, admission, copy)
+        await _run_checks(run, copy)
+    except UntriedError:
+        raise
+    except WorkError as error:
+        result = replace(result, error=str(error))
+    result = replace(result, time=time.time())
+    await run.change(lambda record: replace(record, verified={**record.verified, origin: result}))
+    checks = ", and its checks have passed" if run.deployment.verify and run.deployment.verify.check else ""
+    said = f"Verified {copy.title}: all services have come up on it{checks}."
+    await run.note(error=result.error, result=() if result.error else (said,))
+    await _clear(run, admission)

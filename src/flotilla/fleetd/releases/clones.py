@@ -1,0 +1,72 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Finds the copy that a clone begins with, and removes all that a clone has had."""
+
+from __future__ import annotations
+
+import logging
+
+from ... import etcd as e
+from ...common.network import APPLICATION_KEYS
+from ...common.protection import SNAPSHOT, RestoredVolume, RestorePlan, SavedVolume
+from ...common.volumes import BACKUP, STANDBY, Volume, is_folder
+from ...plan.errors import PlanError
+from ...spec.deployment import Deployment
+from ..engine.image import Image
+from ..volumes.leader import Leader
+from ..volumes.store import VolumeStore
+from ..volumes.users import Protected, RefusedError, Users
+
+log = logging.getLogger(__name__)
+
+
+def _describe_snapshot(origin: str, own: Protected, machine: str, time: float) -> RestorePlan:
+    sources = (SavedVolume(one.name, machine, one.id, one.size) for one in own.volumes if one.used)
+    volumes = tuple(RestoredVolume(Volume(one.name, machine), one, in_pool=True) for one in sources)
+    return RestorePlan(origin, own.application, volumes, time)
+
+
+def list_copies(image: Image, source: Deployment) -> dict[str, RestorePlan]:
+    """Return by origin the copies of an application that a clone could begin with now, the best first. Pure."""
+    name, users, copies = source.name, Users(image), {}
+    own, backup = users.protected.get(name), image.get_protection(name).backup
+    if own and (here := image.snapshots.get((own.machine, name))) and here.is_of(own.volumes):
+        is_busy = any(one.token or one.missing for one in own.volumes) or image.get_protection(name).lock
+        if not (is_busy or image.is_gone(own.machine) or own.machine in image.draining):
+            copies[SNAPSHOT] = _describe_snapshot(SNAPSHOT, own, own.machine, 0)
+    if own and own.copy and not image.is_gone(own.copy.machine):
+        copies[STANDBY] = _describe_snapshot(STANDBY, own, own.copy.machine, own.copy.time)
+    if backup and source.backup and any(map(backup.has, users.list_data(name))):
+        volumes = tuple(RestoredVolume(Volume(one.name, one.machine), one) for one in backup.volumes)
+        copies[BACKUP] = RestorePlan(BACKUP, name, volumes, backup.time, source.backup_settings)
+    return copies
+
+
+def choose_copy(image: Image, source: Deployment) -> RestorePlan:
+    """Return the best of :func:`list_copies`; an empty one for an application without data. Raises PlanError."""
+    name = source.name
+    if not source.services:
+        raise PlanError(f"the cluster has no application {name} to clone: see 'flotilla ls'")
+    if copies := list_copies(image, source):
+        return next(iter(copies.values()))
+    if Users(image).list_data(name):
+        hint = f"run 'flotilla -p {name} backup'" if source.backup else "deploy it with standby or backup"
+        raise PlanError(f"{name} has neither snapshots nor a backup, from which a clone gets its data: {hint}")
+    return RestorePlan(application=name)
+
+
+async def remove_data(leader: Leader, clone: str) -> None:
+    """Remove the volumes and the keys in etcd of a clone whose units are gone. Raises EtcdError.
+
+    A volume that cannot be removed stays in ``volume ls``.
+    """
+    store, prefix = VolumeStore(leader.etcd, leader.engine.keys, leader.ask), f"{APPLICATION_KEYS}{clone}/"
+    for volume in [one for one in leader.engine.image.volumes.values() if one.application == clone]:
+        try:
+            if not is_folder(volume.name):
+                await store.remove(*volume.key)
+        except RefusedError as error:
+            log.warning("the clone %s leaves %s behind: %s", clone, volume.name, error)
+    await leader.etcd.txn([], [e.op_delete(prefix, e.prefix_end(prefix))])

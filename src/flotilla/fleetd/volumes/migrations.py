@@ -1,0 +1,48 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Which migrations an application's data have had, and which they lack after going back in time. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from ..cluster.model import LAUNCHED, Target, Unit
+from ..engine.image import Image
+
+
+def _list_migrations(image: Image, application: str) -> Iterator[Unit]:
+    own = (one for one in image.units.values() if one.application == application)
+    return (one for one in own if one.is_job and one.desired == LAUNCHED and not one.is_global)
+
+
+def list_pending(image: Image, application: str) -> set[str]:
+    """Return the units that have to run again. Each new run has another revision, which ends that."""
+    undone = {pair for volume in image.volumes.values() for pair in volume.undone.items()}
+    return (
+        {one.name for one in _list_migrations(image, application) if (one.name, one.revision) in undone}
+        if undone
+        else set()
+    )
+
+
+def list_applied(image: Image, application: str) -> dict[str, str]:
+    """Return the hash of each migration that the data have had, by its unit, to be kept with a copy of them."""
+    pending = list_pending(image, application)
+    return {
+        one.name: one.hash
+        for one in _list_migrations(image, application)
+        if image.targets.get(one.name, Target()).done == one.revision and one.name not in pending
+    }
+
+
+def list_undone(image: Image, application: str, applied: Mapping[str, str]) -> dict[str, int]:
+    """Return the revision of each migration that a copy with the ``applied`` ones lacks, by its unit."""
+    return {one.name: one.revision for one in _list_migrations(image, application) if applied.get(one.name) != one.hash}
+
+
+def find_settled_release(image: Image, application: str) -> str:
+    """Return the token of an application's last release; "" while one is changing its units, or it has none."""
+    history = image.applications.get(application)
+    return history.latest.token if history and history.latest and not history.lock_holder else ""

@@ -1,0 +1,221 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Fills volumes from a copy, for restores and clones: a function for each call. All raise CtlError and OSError.
+
+The data are first staged beside their places, while services run on. Only when all are there do they take these
+places, and what was there is set aside.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+from collections.abc import Mapping
+from pathlib import Path
+
+from ..client.errors import CtlError
+from ..common.data_calls import DiscardStaged, InstallVolumes, StageVolumes
+from ..common.protection import SNAPSHOT, UPLOAD, VOLUME, RestoredVolume, RestorePlan
+from ..common.volumes import BACKUP, STANDBY, Marker
+from . import pool, volume_tasks
+from .backups import find_subvolume
+from .programs import output
+from .restic import ProgramError, Repository
+from .storage import Storage, digest
+
+
+def _name_subject(plan: RestorePlan) -> str:
+    return f"staging of {min(one.volume.name for one in plan.volumes)}"
+
+
+def _locate_subvolume(plan: RestorePlan) -> Path:
+    """Return where those of a plan's volumes are staged that go into the pool."""
+    folder = pool.folder_of(plan.volumes[0].volume.application or plan.application)
+    return folder / f"staged-{digest(_name_subject(plan))}"
+
+
+def _discard(plan: RestorePlan) -> None:
+    if any(one.in_pool for one in plan.volumes) and pool.POOL.exists() and _locate_subvolume(plan).exists():
+        pool.delete(_locate_subvolume(plan))
+        pool.trim()
+    for name in (one.volume.name for one in plan.volumes if not one.in_pool):
+        with volume_tasks.take_over(name) as storage:
+            storage.incoming().remove()
+
+
+def discard_staged(call: DiscardStaged) -> None:
+    """Remove what was staged for a plan."""
+    with volume_tasks.supersede(_name_subject(call.plan)):
+        _discard(call.plan)
+
+
+def _stage_snapshot(plan: RestorePlan) -> None:
+    """Make a writable snapshot that has the plan's volumes under their new names, and nothing else."""
+    if plan.origin == STANDBY:
+        snapshot = pool.find_snapshot(plan.application, plan.snapshot)
+        source, folders = snapshot.path, snapshot.folders
+    else:
+        storages = [Storage(one.source.name) for one in plan.volumes]
+        for storage in storages:
+            volume_tasks.require_current(storage, 0, plan.application)
+        source, folders = find_subvolume(storages), {one.name: one.folder.name for one in storages}
+    if any(not one.replaces and not one.volume.copy_of for one in plan.volumes):  # a clone is going to write
+        pool.require_room(pool.POOL)
+    output("btrfs", "--quiet", "subvolume", "snapshot", str(source), str(staged := _locate_subvolume(plan)))
+    entries, unused = [*staged.iterdir()], staged / "-unused"
+    unused.mkdir()
+    for entry in entries:
+        entry.rename(unused / entry.name)
+    for one in plan.volumes:
+        if one.source.name in folders:
+            (unused / folders[one.source.name]).rename(staged / one.volume.name)
+        else:  # nothing had used it when the copy was made
+            (staged / one.volume.name).mkdir()
+    shutil.rmtree(unused)
+
+
+def _make_folders(plan: RestorePlan) -> dict[str, Path]:
+    """Return an empty folder for each volume, by its new name, on disks that have room for the data."""
+    if any(one.in_pool for one in plan.volumes):
+        output("btrfs", "--quiet", "subvolume", "create", str(_locate_subvolume(plan)))
+    folders, needed = {}, dict[int, int]()
+    for one in plan.volumes:
+        name = one.volume.name
+        folder = _locate_subvolume(plan) / name if one.in_pool else Storage(name).incoming().create().resolve()
+        folder.mkdir(exist_ok=True)
+        folders[name], disk = folder, folder.stat().st_dev
+        needed[disk] = needed.get(disk, 0) + (
+            Storage(one.source.name).size() if plan.origin == VOLUME else one.source.size
+        )
+        pool.require_room(folder, needed[disk])
+    return folders
+
+
+def _stage_backup(plan: RestorePlan, repository: Repository) -> None:
+    folders = _make_folders(plan)
+
+    def require_room() -> None:
+        for folder in folders.values():
+            pool.require_room(folder)
+
+    repository.guard = require_room
+    try:
+        for snapshot in sorted({one.source.snapshot for one in plan.volumes}):
+            own = (one for one in plan.volumes if one.source.snapshot == snapshot)
+            repository.restore_files(snapshot, {one.source.name: folders[one.volume.name].resolve() for one in own})
+        for one in plan.volumes:
+            for path, snapshot in sorted(one.source.dumps.items()):
+                repository.restore_dump(snapshot, folders[one.volume.name].resolve(), path)
+    except ProgramError as error:
+        raise CtlError(
+            f"cannot read {plan.title} from {repository.address} ({error}): repair the repository, or take an earlier"
+            " backup from 'flotilla backup ls'"
+        ) from None
+
+
+def _stage_copies(plan: RestorePlan) -> None:
+    folders = _make_folders(plan)
+    for one in plan.volumes:
+        source = volume_tasks.name_source(Storage(one.source.name))
+        volume_tasks.rsync(one.volume.name, source, f"{folders[one.volume.name]}/")
+
+
+def stage_volumes(files: Mapping[str, str], call: StageVolumes) -> None:
+    """Put a plan's data beside their places. After a failure nothing of them is left.
+
+    :param files: the texts of the cluster's files, by name
+    """
+    if (plan := call.plan).origin == UPLOAD:  # "node volume-archive import" has done it
+        return
+    if any(one.in_pool for one in plan.volumes):
+        pool.mount(create=True)
+    with volume_tasks.supersede(_name_subject(plan)), contextlib.ExitStack() as on_failure:
+        _discard(plan)
+        on_failure.callback(_discard, plan)
+        if plan.origin in (SNAPSHOT, STANDBY):
+            _stage_snapshot(plan)
+        elif plan.origin == BACKUP:
+            _stage_backup(plan, Repository.from_settings(files[plan.settings]))
+        else:
+            _stage_copies(plan)
+        on_failure.pop_all()
+    if any(one.replaces for one in plan.volumes):
+        os.sync()  # now, and not while the services are stopped
+
+
+def _is_installed(storage: Storage, one: RestoredVolume, token: str) -> bool:
+    """Whether a volume has its new data, or has gone on from them: an earlier leader or state of etcd asks again."""
+    if storage.path is None or (marker := storage.marker()) is None or not marker.complete:
+        return False
+    is_same = marker.record is not None and marker.record.id == one.volume.id and not one.is_global
+    return marker.token == token or (is_same and marker.generation >= one.volume.generation)
+
+
+def _overwrite(storage: Storage, marker: Marker, label: str, application: str) -> None:
+    """Replace the files of a mount point or a bound folder, after copying them aside."""
+    folder, begun = storage.find_files(), storage.marker()
+    if not (begun and begun.token == marker.token):
+        aside = Storage(f"{storage.name if storage.bound else folder}.{label}")
+        volume_tasks.rsync(storage.name, f"{folder}/", f"{aside.create(like=folder)}/")
+        output("sync", "--file-system", str(aside.folder))
+        aside.mark_as_copy(storage.name, label, application)
+        storage.mark(Marker(marker.generation, marker.token, complete=False))
+    volume_tasks.rsync(storage.name, "--ignore-times", f"{storage.incoming().folder}/", f"{folder}/")
+    output("sync", "--file-system", str(folder))
+    storage.mark(marker)
+    storage.incoming().remove()
+
+
+def _require_replaceable(storage: Storage, one: RestoredVolume, staged: Path | None) -> None:
+    if staged is None or not staged.exists():
+        raise CtlError(f"has lost the data that it had prepared for {storage.name}: try again")
+    if storage.path is None:
+        return
+    storage.require_unmounted()
+    if foreign := storage.list_foreign_containers():
+        raise CtlError(f"has the container {foreign[0]} with {storage.name}, which the cluster did not make: remove it")
+    if not storage.can_be_renamed:
+        if one.in_pool:
+            raise CtlError(f"{storage.name} is no plain volume: copy to a new one")
+        pool.require_room(staged, Storage(str(storage.find_files())).size())
+
+
+def _install(storage: Storage, one: RestoredVolume, call: InstallVolumes, folder: Path) -> None:
+    marker, application = Marker(one.volume.generation, call.token), one.volume.application
+    if not storage.can_be_renamed:
+        _overwrite(storage, marker, call.label, application)
+        return
+    if (begun := storage.marker()) is None or begun.token != call.token:
+        storage.set_aside(call.label, application)
+    if not one.in_pool:
+        storage.install(marker)
+        return
+    storage.create(like=folder)
+    storage.mark(Marker(marker.generation, call.token, complete=False))
+    if storage.path != folder:
+        storage.link(folder)
+    storage.mark(marker)
+
+
+def install_volumes(call: InstallVolumes) -> None:
+    """Put the staged data in their places. All volumes are checked before the first one changes."""
+    plan = call.plan
+    with contextlib.ExitStack() as locks:
+        storages = {one.volume.name: locks.enter_context(volume_tasks.locked(one.volume.name)) for one in plan.volumes}
+        pending = [one for one in plan.volumes if not _is_installed(storages[one.volume.name], one, call.token)]
+        staged = live = Path()
+        if any(one.in_pool for one in pending):
+            live = _locate_subvolume(plan).with_name(f"live-{digest(call.token + _name_subject(plan))}")
+            staged = live if live.exists() else _locate_subvolume(plan)
+        for one in pending:
+            storage = storages[one.volume.name]
+            _require_replaceable(storage, one, staged / storage.name if one.in_pool else storage.incoming().path)
+        if call.dry_run:
+            return
+        if staged != live:
+            output("sync", str(staged.rename(live)), str(live.parent))
+        for one in pending:
+            _install(storages[one.volume.name], one, call, live / one.volume.name)

@@ -1,0 +1,136 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What a deployment's ``backup``, ``dump`` and ``verify`` mean, and what is wrong with them. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from ..common.data_calls import POSTGRES, Dump
+from ..common.protection import LIVE, SNAPSHOT, STOP
+from ..common.releases import CREATE, REMOVE, UPDATE, Change
+from ..common.unit.name import expand
+from ..common.volumes import covers, is_bind
+from ..spec.deployment import Deployment
+from ..spec.protection import CALENDAR, BackupSettings, VerifySettings
+from ..spec.service import Service
+from .data import data_mounts
+
+
+def choose_method(deployment: Deployment) -> str:
+    """Return how the backups of a deployment get their data: SNAPSHOT, STOP or LIVE."""
+    services, stop = deployment.services, deployment.backup and deployment.backup.stop
+    if stop:
+        return STOP
+    if any(one.dump for one in services):
+        return LIVE
+    if any(one.standby for one in services) and not any(one.is_global and data_mounts(one) for one in services):
+        return SNAPSHOT
+    return STOP if stop is None else LIVE
+
+
+def list_dumps(service: Service, unit: str) -> list[Dump]:
+    """Return the dumps of one replica of a valid service."""
+    mounts = {one.target.rstrip("/"): (expand(one.source, unit), one.subfolder) for one in data_mounts(service)}
+    if isinstance(service.dump, Mapping):
+        return [Dump(unit, str(command), folder, mounts) for folder, command in service.dump.items()]
+    return [Dump(unit, POSTGRES, "", mounts)] if service.dump else []
+
+
+def _find_dump_errors(service: Service, backup: BackupSettings | None) -> Iterator[str]:
+    dump = service.dump
+    is_mapping = isinstance(dump, Mapping) and all(isinstance(x, str) and x for pair in dump.items() for x in pair)
+    if dump != POSTGRES and not is_mapping:
+        yield f"dump is neither {POSTGRES} nor a mapping: give one such as {{/data: COMMAND}}"
+    elif isinstance(dump, Mapping):
+        for folder in dump:
+            if not any(covers(one.target.rstrip("/"), folder) for one in data_mounts(service)):
+                yield f'dump holds "{folder}", which is in no volume: mount one there'
+    if backup is None:
+        yield "dump has no effect without the application's backup: add that, or remove dump"
+    elif backup.stop:
+        yield "dump and backup.stop are mutually exclusive: remove one"
+    if service.ends:
+        yield "dump needs a container that runs all the time: give it to the service of the database"
+
+
+def _find_backup_errors(backup: BackupSettings, deployment: Deployment) -> Iterator[str]:
+    if ":" not in backup.target and not backup.target.startswith("/"):
+        yield f'backup.target is "{backup.target}": give an absolute path, or an address such as sftp:USER@HOST:/FOLDER'
+    if backup.keep_seconds is None:
+        yield f'backup.keep is "{backup.keep}": give hours, days or weeks, such as 48h, 30d or 8w, or forever'
+    for one in (mount for service in deployment.services for mount in data_mounts(service)):
+        if one.has_device and not is_bind(one.options):
+            yield (
+                f"backup cannot save {one.source}, a disk that is mounted only while the container runs: mount the disk"
+                " on the machine, and give its folder"
+            )
+
+
+def _find_verify_errors(verify: VerifySettings, deployment: Deployment) -> Iterator[str]:
+    if not deployment.backup and not any(one.standby for one in deployment.services):
+        yield "verify has no copy to start: add backup or standby, or remove verify"
+    running = [one.name for one in deployment.services if not one.ends and one.replicas != 0]
+    for name, command in verify.check.items():
+        if name not in running:
+            yield f'verify.check holds "{name}", which is no long-running service: give one of {", ".join(running)}'
+        if not isinstance(command, str) or not command.strip():
+            yield f"verify.check.{name} is no shell command: give a text"
+
+
+def list_calendars(deployment: Deployment) -> dict[str, str]:
+    """Return the calendar events of a deployment's backups and verifications, by their keys."""
+    settings = {"backup.times": deployment.backup, "verify.times": deployment.verify}
+    return {key: one.times for key, one in settings.items() if one and one.times}
+
+
+def explain_calendar_error(key: str, text: str) -> str:
+    """Return the error for a key whose value is no calendar event."""
+    return f'{key} is "{text}": give a calendar event of systemd that recurs, such as hourly or *-*-* 03:30:00'
+
+
+def find_errors(deployment: Deployment) -> Iterator[str]:
+    """Yield what is wrong with these keys, in a deployment whose services can be read."""
+    for service in (one for one in deployment.services if one.dump):
+        yield from (f"service {service.name}: {text}" for text in _find_dump_errors(service, deployment.backup))
+    yield from _find_backup_errors(deployment.backup, deployment) if deployment.backup else ()
+    yield from _find_verify_errors(deployment.verify, deployment) if deployment.verify else ()
+    for key, text in list_calendars(deployment).items():
+        if not CALENDAR.fullmatch(text):
+            yield explain_calendar_error(key, text)
+
+
+def list_changes(old: Deployment, new: Deployment) -> Iterator[Change]:
+    """Yield what a release changes of these keys, which no unit has. Both deployments are as releases store them."""
+
+    def extract(deployment: Deployment) -> dict[str, object]:
+        dumps = {one.name: one.dump for one in deployment.services if one.dump}
+        backup = deployment.backup and (deployment.backup, deployment.backup_file, dumps)
+        return {"(backup)": backup, "(verify)": deployment.verify}
+
+    had, has = extract(old), extract(new)
+    for name in (name for name in has if had[name] != has[name]):
+        yield Change(name, CREATE if not had[name] else UPDATE if has[name] else REMOVE)
+
+
+def judge(deployment: Deployment, before: Deployment) -> tuple[list[str], list[str]]:
+    """Return the errors and the warnings about the backups of a deployment that has its images' volumes."""
+    if (backup := deployment.backup) is None:
+        return [], []
+    mounts = [mount for one in deployment.services for mount in data_mounts(one)]
+    errors = [] if mounts else ["backup is set, but no service has a volume: add one, or remove backup"]
+    if before.backup and choose_method(before) == choose_method(deployment):
+        return errors, []
+    warnings = (
+        [] if before.backup else [f"the first backup is made at its time ({backup.times}), or by 'flotilla backup'"]
+    )
+    if backup.stop is None and choose_method(deployment) == STOP:
+        warnings.append(
+            "all services will stop for each backup, while the files that have changed are read: to avoid that add"
+            " standby, or dump for the database, or stop: false if there is none"
+        )
+    remote = {one.source for service in deployment.services for one in service.config.volumes if not one.is_on_machine}
+    warnings += [f"{name} is on a file server, and in no backup: back it up there" for name in sorted(remote)]
+    return errors, warnings
