@@ -179,7 +179,7 @@ class ActionModule(ActionBase):
         sources = Sources(
             asked["name"], compose, folder, asked["compose_variables"], asked["services"], asked["proxies"], hint
         )
-        sources = dataclasses.replace(sources, settings={name: asked[name] for name in SETTINGS if asked[name]})
+        sources = dataclasses.replace(sources, settings={name: asked[name] for name in SETTINGS})
         application, template = Application(sources), t.cast("t.Any", self._templar).template
         options = Options(
             Policy(asked["timeout"], asked["monitor"], asked["rollback"], asked["new_volumes"], asked["adopt"]),

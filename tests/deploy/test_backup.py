@@ -2,172 +2,108 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
+"""The keys backup, dump and verify, from a compose file to the plan."""
+
 from __future__ import annotations
 
 import json
-import re
-import typing as t
+from typing import Any
 
 import pytest
 from support.compose_files import Files
-from support.planning import report, service_plan
+from support.planning import Planned, after, report
 
-from flotilla.common.unit import file as _unit_file
+from flotilla.common.data_calls import ListBackups
+from flotilla.common.volumes import Volume
+from flotilla.plan.backups import choose_method
+from flotilla.spec.deployment import Deployment
 
-BACKUP = {"target": "rest:http://192.0.2.1/shop/", "password": "correct horse", "environment": {"TOKEN": "battery"}}
-DISK = "--mount=source=disk,target=/disk,volume-opt=device=/dev/sdb"
-DB = {
-    "name": "db",
-    "image": "postgres:17",
-    "volumes": ["db:/data", "/etc/db:/etc/db", "/srv/x:/x:ro"],
-    "backup": BACKUP,
-}
-
-
-def units(**change: t.Any) -> dict[str, dict[tuple[str, str], list[str]]]:
-    """Options of each unit that runs, or may."""
-    found: dict[str, dict[tuple[str, str], list[str]]] = {}
-    for unit in service_plan([{**DB, **change}], [], "shop").units:
-        for option in _unit_file.parse_unit(unit["content"]):
-            found.setdefault(unit["name"], {}).setdefault((option.section, option.name), []).append(option.value)
-        _unit_file.requirements(unit["name"], _unit_file.parse_unit(unit["content"]))
-    return found
+BACKUP = {"target": "rest:https://me:staple@backup.example/", "password": "correct horse"}
+DB = {"image": "x", "volumes": ["data:/data"]}
+AGENT = {"image": "x", "volumes": ["more:/data"], "deploy": {"mode": "global"}}
+TWO = [report("one"), report("two")]
 
 
-def test_a_timer_beside_the_replica_saves_its_data() -> None:
-    found = units()
-    assert sorted(name for name in found if "@." not in name) == [
-        "db-backup@1.service",
-        "db-backup@1.timer",
-        "db@1.service",
-    ]
-    assert found["db-backup@1.service"]["Service", "ExecStart"] == [
-        "/usr/lib/flotilla/node volumes save db@%i.service db-%i db:/data"
-    ]
-    assert found["db-backup@1.timer"]["Timer", "OnCalendar"] == ["daily"]
-    for name in ("db-backup@1.service", "db-backup@1.timer"):
-        assert found[name]["X-Fleet", "MachineOf"] == ["db@%i.service"]
-    states = {unit["name"]: unit["state"] for unit in service_plan([DB], [], "shop").units}
-    assert (states["db-backup@1.service"], states["db-backup@1.timer"]) == ("loaded", "launched")
+def plan(files: Files, ours: dict[str, Any], services: dict[str, Any] | None = None, **cluster: Any) -> Planned:
+    file = {"services": {"db": DB, **(services or {})}, "volumes": {"data": {}, "more": {}}, "x-flotilla": ours}
+    return files.read(json.dumps(file), **{"reports": TWO, **cluster}).planned
 
 
-def test_a_replica_stays_with_its_data_unless_it_restores_them() -> None:
-    stays, moves = units()["db@1.service"], units(backup={**BACKUP, "restore": True})["db@1.service"]
-    assert (stays["X-Fleet", "Data"], stays.get(("X-Fleet", "Sticky"))) == (["db"], ["true"])
-    stops = ["-/usr/lib/flotilla/replica stop %n 10", "/usr/lib/flotilla/replica kill %n"]
-    assert stays["Service", "ExecStopPost"] == moves["Service", "ExecStopPost"][:2] == stops
-    assert moves["X-Fleet", "Sticky"] == ["false"]
-    assert moves["Service", "ExecStopPost"][2] == "/usr/lib/flotilla/node volumes leave db@%i.service db-%i db:/data"
-    # so that turning it on later starts no container anew
-    assert stays["Service", "ExecStartPre"] == moves["Service", "ExecStartPre"]
-    own_will = units(constraints={"sticky": False})["db@1.service"]
-    assert own_will["X-Fleet", "Sticky"] == ["false"]
-
-
-def test_a_global_service_saves_on_each_machine() -> None:
-    found = units(**{"global": True})
-    assert sorted(found) == ["db-backup.service", "db-backup.timer", "db.service"]
-    assert found["db-backup.timer"]["X-Fleet", "Global"] == ["true"]
-    assert found["db-backup.service"]["Service", "ExecStart"] == [
-        "/usr/lib/flotilla/node volumes save db.service db db:/data"
-    ]
-
-
-def test_the_password_is_in_no_unit_and_another_one_restarts_nothing() -> None:
-    path = "/run/fleet/files/shop/db-backup@0000000000000000"
-    plan = service_plan([DB], [], "shop")
-    assert "horse" not in plan.public_text
-    assert "battery" not in plan.public_text
-    (file,) = plan.files
-    assert (file["name"], file["mode"]) == ("shop/db-backup", "0400")
-    assert json.loads(file["content"])["environment"] == {"RESTIC_PASSWORD": "correct horse", "TOKEN": "battery"}
-    named = [
-        (unit["name"], option.section)
-        for unit in plan.units
-        for option in _unit_file.parse_unit(unit["content"])
-        if path in option.value
-    ]
-    # fleetd restarts no unit for what this section says
-    assert named == [("db@.service", "X-Flotilla"), ("db@1.service", "X-Flotilla")]
-
-
-@pytest.mark.parametrize(("keep", "seconds"), [("", 14 * 86400), ("48h", 172800), ("3w", 1814400), ("forever", 0)])
-def test_backups_are_kept_for_a_time(keep: str, seconds: int) -> None:
-    (file,) = service_plan([{**DB, "backup": {**BACKUP, "keep": keep} if keep else BACKUP}], [], "shop").files
-    assert json.loads(file["content"])["keep_seconds"] == seconds
-
-
-@pytest.mark.parametrize(
-    ("change", "saved", "leaves"),
-    [
-        ({"arguments": ["--mount=type=volume,source=more,target=/more"]}, ["more:/more"], True),
-        ({"arguments": ["--mount=type=bind,source=/srv/more/,target=/more"]}, ["/srv/more:/more"], True),
-        ({"arguments": ["-v", "more:/more"]}, ["more:/more"], True),
-        ({"volumes": ["db:/data", "/more"]}, ["shop_db_more:/more"], True),
-        ({"arguments": ["--mount=src=db,volume-subpath=inner,dst=/more"]}, [], True),
-        ({"arguments": ["--mount=src=more,volume-subpath=inner,dst=/more"]}, ["more/inner:/more"], False),
-        ({"volumes": ["db:/data", "more:/more:ro"]}, [], False),
-        ({"arguments": ["--mount=source=more,target=/more,volume-opt=type=nfs"]}, [], True),
-    ],
-)
-def test_a_replica_leaves_its_machine_only_if_its_backups_have_all_of_its_data(
-    change: dict[str, t.Any], saved: list[str], leaves: bool
-) -> None:
-    found = units(**change, backup={**BACKUP, "restore": True})
-    replica = found["db@1.service"]
-    assert found["db-backup@1.service"]["Service", "ExecStart"][0].split()[5:] == ["db:/data", *saved]
-    assert replica["X-Fleet", "Sticky"] == [str(not leaves).lower()]
-    assert (replica["X-Flotilla", "Saves"] == replica["X-Fleet", "Data"]) is leaves
-
-
-COMPOSE = """
-services:
-  db:
-    image: x
-    volumes: [plain:/a, local:/b, bound:/c, theirs:/d, named:/e, /anonymous, ./own:/f, /srv/host:/g, share:/h]
-volumes:
-  plain:
-  local: {driver: local}
-  bound: {driver: local, driver_opts: {type: none, o: bind, device: "${FOLDER:-/srv/100%}/bound"}}
-  theirs: {external: true}
-  named: {name: other}
-  share: {driver_opts: {type: nfs, device: ":/share"}}
-"""
-
-
-def test_backups_and_placement_have_the_same_volumes_of_a_compose_file(files: Files) -> None:
-    ours, reports = f"x-flotilla: {{db: {{backup: {json.dumps(BACKUP)}}}}}", [report("one", volumes=("theirs",))]
-    planned = files.read(COMPOSE, ours, reports=reports).planned
+def describe(planned: Planned) -> Deployment:
     assert planned.errors == []
-    (content,) = (one["content"] for one in planned.units if one["name"] == "shop-db@1.service")
-    (command,) = re.findall(r"(?m)^ExecStartPre=(.*)", content)
-    saved = sorted(word.partition(":")[0] for word in command.split()[5:])
-    assert saved == re.findall(r"(?m)^Data=(.*)", content) == re.findall(r"(?m)^Saves=(.*)", content)
-    assert len(saved) == 8
-    (settings,) = (json.loads(one["content"]) for one in planned.files if one["name"].endswith("-backup"))
-    assert sorted(settings["volume_options"]["shop_bound"]) == ["device=/srv/100%/bound", "o=bind", "type=none"]
+    return Deployment.from_json(planned.plan.release.description)
 
 
 @pytest.mark.parametrize(
-    ("change", "sentence"),
+    ("stop", "db", "others", "method"),
     [
-        ({"schedule": "daily"}, "backup and schedule are mutually exclusive"),
-        ({"once": True}, "backup and once are mutually exclusive"),
-        ({"volumes": ["/etc/db:/etc/db"]}, "backup needs volumes in which the service keeps data"),
-        (
-            {"constraints": {"sticky": True}, "backup": {**BACKUP, "restore": True}},
-            "are mutually exclusive: with the first",
-        ),
-        *(({"backup": {**BACKUP, "keep": keep}}, f'backup.keep is "{keep}"') for keep in (7, 0, "0d", "-1d", "1m")),
-        ({"arguments": [f"{DISK},volume-opt=type=ext4"]}, "backup cannot save disk"),
-        ({"backup": {**BACKUP, "times": "at noon;"}}, 'backup.times is "at noon;": give a calendar event'),
-        (
-            {"backup": {**BACKUP, "copies": {"/x": "/data/x"}}},
-            'copies holds "/x", which is no volume: give one of /data',
-        ),
-        ({"backup": {**BACKUP, "copies": {"/data": "/data/x"}}}, 'the copy "/data/x", which is in no other volume'),
+        ({}, {}, {}, "stop"),
+        ({}, {"standby": "1m"}, {}, "snapshot"),
+        ({}, {"standby": "1m"}, {"agent": AGENT}, "stop"),
+        ({}, {"dump": "postgres"}, {}, "live"),
+        ({"stop": False}, {}, {}, "live"),
     ],
 )
-def test_what_is_wrong_with_a_backup(change: dict[str, t.Any], sentence: str) -> None:
-    (problem,) = service_plan([{**DB, **change}], [], "shop").errors
-    assert sentence in problem
+def test_a_backup_is_from_one_moment_unless_the_file_says_otherwise(
+    files: Files, stop: dict[str, bool], db: dict[str, str], others: dict[str, Any], method: str
+) -> None:
+    planned = plan(files, {"backup": BACKUP | stop, "db": db}, others)
+    assert (choose_method(describe(planned)), "will stop for each" in str(planned.warnings)) == (
+        method,
+        method == "stop",
+    )
+
+
+def test_only_a_new_repository_is_tried_on_the_machine_of_the_data_and_no_password_travels(files: Files) -> None:
+    def list_asked(planned: Planned) -> list[tuple[str, ...]]:
+        return [one.machines for one in planned.cluster.requests if one.find(ListBackups)]
+
+    volumes = [Volume("shop_data", "two", "shop")]
+    first = plan(files, {"backup": BACKUP}, volumes=volumes)
+    assert list_asked(first) == [("two",)]
+    assert [word for word in ("horse", "staple") if word in f"{first.cluster.requests} {first.public_text}"] == []
+    again = plan(
+        files, {"backup": {**BACKUP, "keep": "8w"}}, volumes=volumes, current=first.plan.release, **after(first)
+    )
+    assert (list_asked(again), [one.service for one in again.plan.changes]) == ([], ["(backup)"])
+    assert plan(files, {"backup": BACKUP}, reports=[report("one", errors=("it is full",))]).errors == [
+        "one: it is full"
+    ]
+
+
+def test_a_service_may_be_called_backup(files: Files) -> None:
+    for settings in ({}, BACKUP):
+        described = describe(plan(files, {"backup": {"schedule": "daily", **settings}}, {"backup": {"image": "x"}}))
+        assert (described.service("shop-backup").schedule, bool(described.backup)) == ("daily", bool(settings))
+
+
+def test_what_stays_behind_on_a_machine_with_a_standby_is_named(files: Files) -> None:
+    db = {
+        **DB,
+        "volumes": ["data:/d", "/etc/letsencrypt:/l", "/srv/media:/m:ro", "/etc/localtime:/t"],
+        "devices": ["/dev/ttyUSB0"],
+    }
+    assert "uses /dev/ttyUSB0, /etc/letsencrypt, /srv/media of" in str(
+        plan(files, {"db": {"standby": "1m"}}, {"db": db}).warnings
+    )
+
+
+@pytest.mark.parametrize(
+    ("ours", "said"),
+    [
+        ({"db": {"backup": BACKUP}}, "write it as x-flotilla.backup"),
+        ({"backup": {**BACKUP, "restore": True}}, "restore is not known"),
+        ({"backup": {**BACKUP, "keep": 14}}, 'backup.keep is "14"'),
+        ({"backup": {**BACKUP, "times": "0 3 * * *"}}, "calendar event"),
+        ({"backup": {**BACKUP, "target": "./backups"}}, "absolute path"),
+        ({"db": {"dump": "postgres"}}, "without the application's backup"),
+        ({"backup": BACKUP, "db": {"dump": "pg_dump shop"}}, "neither postgres nor a mapping"),
+        ({"backup": BACKUP, "db": {"dump": {"/other": "tar"}}}, "is in no volume"),
+        ({"backup": {**BACKUP, "stop": True}, "db": {"dump": "postgres"}}, "mutually exclusive"),
+        ({"verify": {"times": "weekly"}}, "no copy to start"),
+        ({"backup": BACKUP, "verify": {"check": {"web": "true"}}}, "no long-running service"),
+    ],
+)
+def test_what_is_wrong_with_these_keys(files: Files, ours: dict[str, Any], said: str) -> None:
+    (error,) = plan(files, ours).errors
+    assert (said in error, "horse" in error) == (True, False), error

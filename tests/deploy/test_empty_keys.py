@@ -25,8 +25,8 @@ from flotilla.spec.service import Service
 WEB = "services: {web: {image: x, expose: [80], volumes: ['data:/data']}}\nvolumes: {data: }\n"
 SERVICE = {"name": "web", "image": "x", "announce": [80], "volumes": ["data:/data"]}
 OF_ROUTES = ["allow", "basic_auth", "tls", "host", "path", "address"]
-OF_SERVICES = ["backup", "standby", "health", "networks", "schedule", "external_volumes"]
-OF_SECTIONS = ["backup.password", "backup.before", "backup.copies", "constraints.metadata", "resources.memory"]
+OF_SERVICES = ["dump", "standby", "health", "networks", "schedule", "external_volumes"]
+OF_SECTIONS = ["constraints.machine_id", "constraints.metadata", "resources.memory"]
 #: As users write them: entries that are commented out, a variable that is not set.
 EMPTY = ["", "[]", "{}", "'${UNSET:-}'"]
 
@@ -117,3 +117,10 @@ def test_keys_that_docker_compose_drops_are_refused(files: Files) -> None:
     (error,) = files.read("services: {web: {image: x, x-flotilla: {standby: 1m}}}").errors
     assert "services.web.x-flotilla: " in error
     assert files.described(WEB + "x-flotilla: {web: {etcd: true}}", "services: {web: {image: y}}")["web"]["etcd"]
+
+
+@pytest.mark.parametrize("empty", EMPTY)
+def test_empty_protection_of_an_application_is_refused(files: Files, empty: str) -> None:
+    ours = f"x-flotilla:\n  backup:\n    target: /b\n    password: {empty}\n  verify:\n    check: {empty}\n"
+    assert refused_keys(files.read(WEB + ours).errors) == {"password", "check"}
+    assert "x-flotilla.backup" in files.read(f"{WEB}x-flotilla:\n  backup: {empty}\n").errors[0]

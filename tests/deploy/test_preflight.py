@@ -7,12 +7,10 @@ from __future__ import annotations
 
 import typing as t
 
-from support.planning import VERSION, Planned, after, report, service_plan
+from support.planning import Planned, after, report, service_plan
 
-from flotilla.common.machine_calls import CheckBackups, FindUnknownHosts
+from flotilla.common.machine_calls import FindUnknownHosts
 from flotilla.common.machine_requests import ForeignContainer, Listener
-from flotilla.common.releases import Release
-from flotilla.common.volumes import Volume
 
 WEB = {"name": "web", "image": "example/web:1", "announce": 80}
 DB = {"name": "db", "image": "example/db:1", "volumes": ["data:/data"], "constraints": {"sticky": False}}
@@ -38,27 +36,6 @@ def test_machines_are_asked_only_for_what_comes_for_the_first_time() -> None:
     assert not planned([{**WEB, "image": "example/web:2"}], front(8000), **after(first)).inspection
     assert planned([WEB], front(8001), **after(first)).inspection
     assert planned([{**WEB, "volumes": ["page:/page:ro"]}], front(8000), **after(first)).inspection
-
-
-def test_only_new_settings_of_backups_are_checked_and_no_password_travels() -> None:
-    db = {**DB, "replicas": 2, "backup": {"target": "rest:http://192.0.2.1/", "password": "correct horse"}}
-    first = planned([db], reports=[report("one"), report("two"), SILENT])
-    everywhere, here = (request for request in first.cluster.requests if request.find(CheckBackups))
-    checks = here.find(CheckBackups).backups
-    assert [(one.unit, one.container) for one in checks] == [("db@1.service", "db-1"), ("db@2.service", "db-2")]
-    assert [(one.machines, one.find(CheckBackups).elsewhere) for one in (everywhere, here)] == [
-        (("one",), True),
-        (("two",), False),
-    ]
-    assert "horse" not in str(first.cluster.requests) + first.plan.release.description
-    again = planned(
-        [db],
-        stored=first.units,
-        current=Release(files=(f"shop/db-backup@{VERSION}",)),
-        volumes=[Volume("data", "core-01", "shop")],
-    )
-    assert again.cluster.requests == []
-    assert planned([db], reports=[report("one", errors=("wrong password",))]).errors == ["wrong password"]
 
 
 def test_containers_of_others_are_in_the_way_by_name_or_volume() -> None:

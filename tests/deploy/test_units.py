@@ -6,7 +6,6 @@
 
 from __future__ import annotations
 
-import shlex
 import time
 import typing as t
 from dataclasses import replace
@@ -60,10 +59,10 @@ def units_of(keys: dict[str, t.Any], group: str) -> list[dict[str, t.Any]]:
 
 
 def test_misspelt_keys_are_told_and_no_value_that_may_be_a_password():
-    wrong = {"name": "web", "image": "x", "volume": ["a:/a"], "backup": "s3cret", "restart": "allways"}
+    wrong = {"name": "web", "image": "x", "volume": ["a:/a"], "health": "s3cret", "restart": "allways"}
     problems = service_plan([wrong], [], "g").errors
     assert problems[0] == "service web: volume is not known: did you mean volumes?"
-    assert any(text.startswith("service web: backup is not a dictionary: give one with target") for text in problems)
+    assert any(text.startswith("service web: health is not a dictionary: give one with command") for text in problems)
     assert "allways" in str(problems)
     assert "s3cret" not in str(problems)
 
@@ -242,17 +241,6 @@ def test_what_is_wrong_with_files(files: list[dict[str, str]], sentence: str) ->
     assert sentence in service_plan([{**WEB, "files": files}], [], "g").errors[0]
 
 
-def test_a_long_command_goes_on_in_further_lines() -> None:
-    volumes = [f"/srv/a folder of some length {number:02}{'x' * 40}:/{number:02}" for number in range(60)]
-    plan = service_plan([{**WEB, "volumes": volumes, "backup": {"target": "/t", "password": "p"}}], [], "g")
-    assert plan.errors == []
-    content = plan.units[0]["content"]
-    (command,) = options(content)["Service", "ExecStartPre"]
-    # what systemd makes of it
-    assert shlex.split(command.replace("\\\n", " "))[5:] == volumes
-    _unit_file.check_options(_unit_file.parse_unit(content))
-
-
 def test_a_name_that_is_no_image_is_refused_at_once() -> None:
     begun = time.monotonic()
     (problem,) = service_plan(
@@ -411,7 +399,7 @@ def with_each_key(options: t.Mapping[str, t.Any], whole: t.Any, value: t.Any) ->
     "value", [None, True, -1, 3.0, float("inf"), "3.0", "a=b", "a\nb", "\udc80", [None], [3], [[]], {1: 2}], ids=ascii
 )
 def test_no_value_of_any_key_raises(value: t.Any) -> None:
-    parts = {"files": [{"path": "/a", "content": "b"}], "backup": {"target": "/t", "password": "p"}}
+    parts = {"files": [{"path": "/a", "content": "b"}]}
     service = {**WEB, **parts, "announce": 80, "volumes": ["d:/d"], "health": {"command": "true"}}
     proxy = {
         "name": "front",

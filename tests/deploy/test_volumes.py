@@ -75,10 +75,8 @@ def test_no_service_begins_without_data_that_a_silent_machine_may_have() -> None
     assert service_plan([NOTES], reports=[BOTH[0], SILENT], volumes=[RECORD]).errors == []
 
 
-@pytest.mark.parametrize(
-    "more", [{"constraints": {"sticky": False}}, {"backup": {"target": "/srv", "password": "x", "restore": True}}]
-)
-def test_data_that_may_be_left_behind_refuse_nothing(more: dict[str, Any]) -> None:
+def test_data_that_may_be_left_behind_refuse_nothing() -> None:
+    more = {"constraints": {"sticky": False}}
     for reports in ([report(name, volumes=("notes",)) for name in ("one", "two")], [BOTH[0], SILENT]):
         plan = service_plan([{**NOTES, **more}], reports=reports)
         assert (plan.errors, "\nSticky=false\n" in plan.units[1]["content"]) == ([], True)

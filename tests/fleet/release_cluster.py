@@ -21,6 +21,7 @@ from support.wait import wait
 
 from flotilla import __version__
 from flotilla.common import codec
+from flotilla.common import data_calls as data
 from flotilla.common.image_names import is_kept_name, kept_name
 from flotilla.common.machine_calls import (
     FetchImages,
@@ -36,11 +37,16 @@ from flotilla.common.machine_calls import (
 from flotilla.common.machine_requests import (
     CHECK,
     DISCARD,
+    DROP_SNAPSHOTS,
     ENTER_POOL,
     KEEP_ASIDE,
     MARK,
     PROMOTE,
     RECEIVE,
+    RECEIVE_SNAPSHOT,
+    RUN_COMMAND,
+    SEND_SNAPSHOT,
+    Call,
     Image,
     MachineReport,
     MachineRequest,
@@ -48,7 +54,9 @@ from flotilla.common.machine_requests import (
     VolumeTask,
 )
 from flotilla.common.network import ApplicationNetwork, NetworkReport, Peer
+from flotilla.common.protection import Backup, BackupList, SavedVolume
 from flotilla.common.releases import Application, Release
+from flotilla.common.volumes import StoredSnapshot
 from flotilla.etcd import op_put
 from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.api.registry import Registry
@@ -56,6 +64,7 @@ from flotilla.fleetd.cluster.files import Cipher, FileStore
 from flotilla.fleetd.cluster.model import UnitState, encode_record
 from flotilla.fleetd.cluster.remote_exec import Answer, Request, ask_machine, machine_request
 from flotilla.fleetd.host.systemd import ActiveState
+from flotilla.fleetd.protection.operations import Operations
 from flotilla.fleetd.releases import images, rollout
 from flotilla.fleetd.releases.observe import FailureDetector
 from flotilla.fleetd.releases.store import ReleaseStore
@@ -75,7 +84,11 @@ class ReleaseCluster:
     :ivar built: the built images and the tags of releases on each machine, by its letter
     :ivar holders: letters of the machines that find a release's image among their own
     :ivar volumes: those on each machine, by its letter
-    :ivar tasks: the work on volumes that machines were asked for, as letter, action and whether it is the last copy
+    :ivar tasks: the work on volumes that machines were asked for, as letter, action and whether it is the last copy;
+        for the calls about data, as letter, name and whether it is the last step of its kind
+    :ivar snapshots: the newest one on each machine, by its letter and the application
+    :ivar obstacles: why machines could take no failover, by their letters
+    :ivar backups: those in the one repository
     :ivar failures: what machines say instead of doing such a task
     :ivar held: tasks that do not end while they are in this set
     :ivar network: what each machine says of the network, by its letter
@@ -90,6 +103,9 @@ class ReleaseCluster:
         self.holders = "abc"
         self.volumes: dict[str, set[str]] = {letter: set() for letter in "abc"}
         self.tasks: list[Task] = []
+        self.snapshots: dict[tuple[str, str], StoredSnapshot] = {}
+        self.obstacles: dict[str, str] = {}
+        self.backups: list[Backup] = []
         self.failures: dict[Task, str] = {}
         self.lacks_room = False
         """Whether a machine that receives a volume removes its old copies."""
@@ -129,6 +145,7 @@ class ReleaseCluster:
         machine.engine.leader_jobs.append(rollout.Rollouts(machine.engine, ReleaseStore(files)).run)
         machine.engine.leader_jobs.append(images.ImageCopies(machine.engine, machine.etcd, machine.keys).run)
         machine.engine.leader_jobs.append(VolumeUpkeep(machine.engine, machine.etcd, self._ask).run)
+        machine.engine.leader_jobs.append(Operations(machine.engine, ReleaseStore(files), self._ask).run)
         machine.agent.volumes.ask = lambda request: self._ask(machine.id, request)
         peer = Peer(f"core-{machine.id[0]}", self.network[machine.id[0]].subnet, "192.0.2.1", 51820)
         await machine.etcd.txn([], [op_put(machine.keys.peer(machine.id), encode_record(peer))])
@@ -192,15 +209,47 @@ class ReleaseCluster:
     async def _ask(self, machine: str, request: MachineRequest) -> MachineReport:
         return await ask_machine(self.execute, machine, request)
 
+    async def _begin(self, kind: Task) -> None:
+        self.tasks.append(kind)
+        while kind in self.held:  # noqa: ASYNC110 (tests change it from another thread)
+            await asyncio.sleep(0.02)
+
+    def _pretend(self, letter: str, call: Call[Any]) -> object:
+        """Return the result of a call about data."""
+        here = self.volumes[letter]
+        match call:
+            case data.ListData():
+                snapshots = tuple(one for key, one in self.snapshots.items() if key[0] == letter)
+                return data.Inventory(tuple(data.FoundVolume(name, size=2**20) for name in sorted(here)), snapshots)
+            case data.CheckStandbys(needs):
+                names, obstacle = (one.application for one in needs), self.obstacles.get(letter, "")
+                return {name: data.StandbyReport((letter, name) in self.snapshots, (), obstacle) for name in names}
+            case data.HashSnapshot():
+                return {"any": "same"}
+            case data.ListBackups():
+                return BackupList(tuple(self.backups), "sftp:b:/b/shop")
+            case data.SaveVolumes():
+                return Backup(1, volumes=tuple(SavedVolume(one.name, one.machine, one.id) for one in call.volumes))
+            case data.CommitBackup():
+                self.backups.append(call.backup)
+            case data.InstallVolumes(plan, dry_run=False):
+                here.update(one.volume.name for one in plan.volumes)
+        return call.empty
+
+    async def _answer_about_data(self, letter: str, call: Call[Any], report: MachineReport) -> MachineReport:
+        is_last = bool(getattr(call, "since", 0)) or not getattr(call, "dry_run", True)
+        await self._begin(kind := (letter, call.name, is_last))
+        if kind in self.failures or report.errors:
+            return replace(report, errors=report.errors or (self.failures[kind],))
+        return report.with_result(type(call), self._pretend(letter, call))
+
     async def _work_on(self, letter: str, tasks: Sequence[VolumeTask]) -> MachineReport:
         here, reports = self.volumes[letter], []
         for task in tasks:
-            self.tasks.append(kind := (letter, task.action, task.final))
-            while kind in self.held:  # noqa: ASYNC110 (tests change it from another thread)
-                await asyncio.sleep(0.02)
+            await self._begin(kind := (letter, task.action, task.final))
             if kind in self.failures or (task.action == CHECK and task.name not in here):
                 return MachineReport(errors=(self.failures.get(kind, f"{task.name} is gone"),))
-            if task.action in (ENTER_POOL, PROMOTE, KEEP_ASIDE):
+            if task.action in (ENTER_POOL, PROMOTE, KEEP_ASIDE, SEND_SNAPSHOT, RECEIVE_SNAPSHOT, DROP_SNAPSHOTS):
                 reports.append(self._with_snapshots(letter, task))
                 continue
             if task.action == RECEIVE and self.lacks_room:
@@ -213,7 +262,9 @@ class ReleaseCluster:
                 continue
             elif task.action == DISCARD and task.generation:
                 here.discard(task.name)
-            reports.append(VolumeReport(task.name, task.name in here, task.name not in here, 2**20))
+            reports.append(
+                VolumeReport(task.name, task.name in here or task.action == RUN_COMMAND, task.name not in here, 2**20)
+            )
         return MachineReport().with_result(RunVolumeTasks, tuple(reports))
 
     def _with_snapshots(self, letter: str, task: VolumeTask) -> VolumeReport:
@@ -223,6 +274,10 @@ class ReleaseCluster:
             return VolumeReport(f"{task.name}.{task.token}", exists=True)
         if task.action == PROMOTE:
             here.update(task.volumes)
+        elif task.content:
+            self.snapshots[letter, task.name] = task.content
+        elif task.action == DROP_SNAPSHOTS:
+            self.snapshots.pop((letter, task.name), None)
         done = {(letter, PROMOTE, False), (letter, ENTER_POOL, True)}
         return VolumeReport(task.name, exists=bool(done.intersection(self.tasks)))
 
@@ -233,6 +288,8 @@ class ReleaseCluster:
             work = asked.find(RunVolumeTasks)
             report = await self._work_on(letter, work.tasks) if work else MachineReport()
             for call in asked.calls:
+                if call.__module__ == data.__name__:
+                    report = await self._answer_about_data(letter, call, report)
                 report = self._answer(letter, call, report)
             yield Answer(json.dumps(codec.encode(report)), 0)
         else:

@@ -11,6 +11,7 @@ import os
 import re
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
@@ -109,6 +110,11 @@ class Shop:
 
     def files(self) -> list[str]:
         return self.cluster.run(self.cluster.store.files.names())
+
+    def list_data_notices(self, later: float = 0) -> list[str]:
+        """The texts of the problems with data and their copies, so many seconds from now."""
+        image = self.cluster.run(self.cluster.api.volumes.read_image())
+        return [one.text for one in (*notices.of_backups(image, time.time() + later), *notices.of_volumes(image))]
 
     def notices(self) -> list[str]:
         return [notice.text for notice in notices.of_releases(self.cluster.run(self.cluster.store._image()))]

@@ -54,7 +54,7 @@ def test_what_no_client_of_ours_would_send_is_refused(shop: Shop) -> None:
         (make_request("shop", replicas="2"), 400, "replicas has the wrong type"),
         (make_request("shop", restart="sometimes"), 422, 'restart is "sometimes"'),
         (make_request("shop", [{"mode": "ftp"}]), 422, 'listen.mode is "ftp"'),
-        (make_request("shop", backup_file="/etc/hostname"), 422, "backup_file is set by the cluster"),
+        (make_request("shop", pinned_image="other"), 422, "pinned_image is set by the cluster"),
         (make_request("blog"), 422, "the description is of blog"),
         ({**good, "deploy": pinned}, 422, "'two words' is not the name of an image"),
         ({**good, "remove": True}, 422, "exactly one"),

@@ -20,12 +20,11 @@ import pytest
 from aiohttp.test_utils import unused_port
 from memory_etcd import MemoryEtcd, Server
 
-from flotilla.common.backups import BackupState
 from flotilla.common.config import ConfigError, Window, read
-from flotilla.common.unit.option import UnitOption
+from flotilla.common.volumes import Volume
 from flotilla.etcd import Unreachable, op_delete, op_put
 from flotilla.fleetd.cluster.keys import Keys
-from flotilla.fleetd.cluster.model import Machine, Unit, encode_backup, encode_unit
+from flotilla.fleetd.cluster.model import Machine, encode_record
 from flotilla.fleetd.maintenance import os_updates, reboot
 from flotilla.fleetd.maintenance.os_updates import OsUpdates
 from flotilla.fleetd.maintenance.reboot import LOCK, OWN_DRAIN, Members, Rebooter, Situation, next_step
@@ -179,17 +178,12 @@ async def test_an_operators_drain_stays(rig: RebootRig) -> None:
     assert (rig.value(rig.keys.drain("a")), rig.value(LOCK)) == ("{}", "")
 
 
-async def test_no_reboot_while_a_replica_has_data_here_that_are_in_no_backup(rig: RebootRig) -> None:
-    """It is on no machine just now: fleet has stopped it for the drain, and is about to start it here again."""
-    leave = UnitOption("X-Flotilla", "FinalBackup", "true")
-    records = {
-        rig.keys.unit("db.service"): encode_unit(Unit("db.service", (leave,), "launched")),
-        rig.keys.backup("db.service"): encode_backup(BackupState(unsaved_on="a", error="disk full")),
-    }
-    rig.server.txn([], [op_put(key, text) for key, text in records.items()], [])
+async def test_no_reboot_while_a_volume_is_leaving_the_machine(rig: RebootRig) -> None:
+    key = rig.keys.volume("a", "data")
+    rig.server.txn([], [op_put(key, encode_record(Volume("data", "a", target="b")))], [])
     assert await rig.steps("a", 2) == ["lock", "drain"]
-    assert await rig.machines["a"].go_on() == ("wait", "db.service has data here that are in no backup: disk full")
-    rig.server.txn([], [op_put(rig.keys.backup("db.service"), "{}")], [])
+    assert await rig.machines["a"].go_on() == ("wait", "data is moving to another machine")
+    rig.server.txn([], [op_put(key, encode_record(Volume("data", "a")))], [])
     assert await rig.steps("a") == ["reboot"]
 
 

@@ -17,6 +17,8 @@ from support.wait import wait
 
 from flotilla.common.volumes import StoredSnapshot, Volume, VolumeStatus
 from flotilla.deploy import follow
+from flotilla.etcd import op_put
+from flotilla.fleetd.engine import notices
 from flotilla.fleetd.volumes import standby, upkeep
 
 DB = "db: {image: db, volumes: ['data:/data']}"
@@ -24,7 +26,11 @@ UNIT = "shop-db@1.service"
 
 
 def status(shop: Shop) -> VolumeStatus:
-    return next(one for one in shop.cluster.run(shop.cluster.api.volumes.statuses()) if one.volume.name == "shop_data")
+    return next(
+        one
+        for one in shop.cluster.run(shop.cluster.api.volumes.statuses())
+        if one.volume.name == "shop_data" and one.kind == "volume"
+    )
 
 
 def runs_on(shop: Shop) -> str:
@@ -74,7 +80,7 @@ def test_an_old_copy_is_used_only_if_a_person_says_so(shop: Shop, second: str, m
     wait("a leader", SECONDS, lambda: any(one.engine.leading for one in shop.cluster.machines[1:]), pause=0.05)
     time.sleep(1)
     assert (second, "promote", False) not in shop.cluster.tasks
-    assert "the standby copy of" in shop.ok("volume", "restore", "--standby", "--yes", "shop_data")
+    assert "the standby copy of" in shop.ok("restore", "--yes")
     assert second in runs_on(shop)
 
 
@@ -118,10 +124,12 @@ def test_a_drained_standby_machine_is_replaced(shop: Shop, second: str, monkeypa
     assert not status(shop).standby.error
 
 
-def test_the_copy_of_wiped_data_stays_when_the_application_is_removed(shop: Shop, second: str) -> None:
+def test_the_copy_of_wiped_data_stays_when_the_standby_is_given_up(shop: Shop, second: str) -> None:
     cluster = shop.cluster
     cluster.failures["a", "check", False] = "shop_data has had data on this machine, and is gone"
-    shop.ok("down")
+    write(shop, "{}")
+    cluster.tasks.clear()
+    shop("up")
     wait("a look at the volume", SECONDS, lambda: ("a", "check", False) in cluster.tasks, pause=0.05)
     time.sleep(1)
     assert (second, "drop-snapshots", False) not in cluster.tasks
@@ -158,3 +166,81 @@ def test_a_deployment_fails_while_it_has_no_copy(shop: Shop, monkeypatch: pytest
     write(shop)
     assert "its standby copy fails: core-" in shop.refused("up", "--monitor=0")
     assert len(runs_on(shop)) == 1
+
+
+@pytest.fixture
+def _with_quick_checks(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(upkeep, "CHECK_SECONDS", 0.2)
+
+
+@pytest.mark.usefixtures("_with_quick_checks")
+def test_no_standby_is_shown_and_no_failover_made_while_its_machine_fails_the_check(shop: Shop, second: str) -> None:
+    cluster = shop.cluster
+    assert status(shop).standby.ready
+    cluster.obstacles = dict.fromkeys("bc", "lacks /dev/ttyUSB0")
+    wait("the check", SECONDS, lambda: not status(shop).standby.ready, pause=0.05)
+    assert "no failover" in shop.ok("volume", "ls")
+    assert shop.list_data_notices() == [f"shop: its standby machine core-{second} lacks /dev/ttyUSB0"]
+    cluster.run(cluster.machines[0].die())
+    wait("the loss of the machine", SECONDS, lambda: not status(shop).present, pause=0.05)
+    cluster.tasks.clear()
+    wait("more checks", SECONDS, lambda: cluster.tasks.count((second, "check-standbys", False)) > 3, pause=0.05)
+    assert (second, "promote", False) not in cluster.tasks
+    cluster.obstacles = {}
+    wait("the failover", SECONDS, lambda: second in runs_on(shop), pause=0.05)
+
+
+@pytest.mark.usefixtures("_with_quick_checks")
+def test_a_lost_copy_is_made_again_on_a_machine_that_passes_the_check(shop: Shop, second: str) -> None:
+    shop.cluster.obstacles[second] = "has no room"
+    del shop.cluster.snapshots[second, "shop"]
+    wait("another standby", SECONDS, lambda: (one := status(shop).standby).ready and one.host[-1] != second, pause=0.05)
+
+
+@pytest.mark.parametrize("far", ["b", "c"])
+def test_the_standby_is_in_another_zone(shop: Shop, far: str) -> None:
+    api = shop.cluster.api
+    shop.cluster.run(api.etcd.txn([], [op_put(api.keys.metadata(one * 32, "zone"), str(one == far)) for one in "abc"]))
+    shop.cluster.volumes["a"] = {"shop_data"}
+    write(shop)
+    shop.ok("up")
+    assert (status(shop).standby.host[-1], status(shop).standby.warning) == (far, "")
+
+
+def test_a_standby_needs_a_quorum_without_its_machine(shop: Shop) -> None:
+    def set_members(**answers: bool) -> None:
+        record = notices.Record(etcd={f"https://core-{one}:2379": answer for one, answer in answers.items()})
+        shop.cluster.run(shop.cluster.api.etcd.txn([], [op_put(shop.cluster.api.keys.notices, notices.encode(record))]))
+
+    shop.cluster.volumes["a"] = {"shop_data"}
+    write(shop)
+    set_members(a=True, b=True)
+    assert "three members of etcd" in shop.refused("up")
+    set_members(a=True, b=True, d=False)
+    assert ("would have no quorum" in shop.ok("up"), status(shop).standby.ready) == (True, False)
+    set_members(b=True, c=True, d=False)
+    assert status(shop).standby.ready
+
+
+def test_the_copy_outlives_down_and_goes_with_its_volume(shop: Shop, second: str) -> None:
+    shop.ok("down")
+    time.sleep(1)
+    assert "shop_data.standby" in shop.ok("volume", "ls")
+    assert f"its standby copy on core-{second} goes too" in shop.ok("volume", "rm", "--yes", "shop_data")
+    wait("no snapshots", SECONDS, lambda: not shop.cluster.snapshots, pause=0.05)
+
+
+def test_the_last_copy_of_lost_data_is_set_aside_before_it_is_replaced(shop: Shop, second: str) -> None:
+    shop.ok("stop")
+    shop.cluster.volumes["a"].clear()
+    assert "is kept" in shop.ok("volume", "rm", "--yes", "shop_data")
+    shop.ok("up")
+    wait("the copy", SECONDS, lambda: any(".aside-" in name for name in shop.cluster.volumes[second]), pause=0.05)
+
+
+def test_each_failover_is_a_notice_of_its_own(shop: Shop, second: str) -> None:
+    image, keys = shop.cluster.run(shop.cluster.api.volumes.read_image()), set()
+    for moment in (1000, 2000):
+        image.volumes = {key: replace(one, loss="has started", loss_time=moment) for key, one in image.volumes.items()}
+        keys |= {one.key for one in notices.of_volumes(image)}
+    assert len(keys) == 2

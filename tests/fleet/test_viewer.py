@@ -17,7 +17,7 @@ from api_server import UnixConnection
 from shop import WEB, Shop
 
 from flotilla.cli.fleetctl.main import main as fleetctl
-from flotilla.common.backups import BackupState
+from flotilla.common.protection import Operation, Protection
 from flotilla.common.releases import FAILED, Application, ReleaseStatus, ServiceProgress
 from flotilla.common.volumes import StoredSnapshot, Volume
 from flotilla.compose.extension import IN_COMPOSE
@@ -37,9 +37,8 @@ BACKUP = {
     "target": f"rest:https://me:{SECRET}@backup.example/",
     "password": SECRET,
     "environment": {"KEY": SECRET},
-    "before": f"dump -p{SECRET}",
-    "copies": {"/data": f"/copy/{SECRET}"},
 }
+FAILED_BACKUP = Protection("shop", ended={"backup": Operation("shop", "backup", "", 1, ended=2**32, error=SECRET)})
 DB = {
     "command": ["serve", SECRET],
     "environment": {"A": SECRET},
@@ -47,7 +46,7 @@ DB = {
     "environment_files": [f"/etc/{SECRET}"],
     "files": [{"path": f"/{SECRET}", "content": SECRET}],
     "volumes": ["data:/data", "/srv/copy:/copy", f"/{SECRET}:/{SECRET}:ro"],
-    "backup": BACKUP,
+    "dump": {"/data": f"dump -p{SECRET}"},
     "before_move": f"flush {SECRET}",
     "health": {"command": f"ping {SECRET}"},
     "arguments": [f"--label=a={SECRET}"],
@@ -88,8 +87,8 @@ SITES = {
 WITHOUT_SECRET = {
     *("name", "image", "after", "namespaces", "external_volumes", "listen.service", "metadata", "constraints.metadata"),
     *("constraints.machine_id", "constraints.machine_of", "ports", "schedule", "standby", "pull", "restart"),
-    *("files.mode", "backup.times", "resources.memory", "listen.allow", "listen.address", "listen.mode", "listen.tls"),
-    *("trusted_proxies", "floating.address", "acme.lego_sha256", "backup.keep", "update_order", "concurrent_volumes"),
+    *("files.mode", "resources.memory", "listen.allow", "listen.address", "listen.mode", "listen.tls"),
+    *("trusted_proxies", "floating.address", "acme.lego_sha256", "update_order", "concurrent_volumes"),
     "overwrite_files",
 }
 STREAMS = ("/events", "/records")
@@ -121,7 +120,7 @@ def as_viewer() -> Iterator[None]:
 def read_everything(shop: Shop) -> dict[str, tuple[int, str]]:
     """Return status and body of each path of the API; of a stream, what it sends until it is first quiet."""
     machine, answers = shop.cluster.machines[0].id, {}
-    query = f"?name=shop-db@1.service&machineID={machine}"
+    query = f"?name=shop-db@1.service&application=shop&machineID={machine}"
     for path in app._routes(*[MagicMock()] * 5):
         for name in ("shop", "broken") if path.startswith("/applications") else shop.cluster.units():
             if (target := path.format(name=name, machine=machine, number=1)) not in answers:
@@ -141,13 +140,13 @@ def plant_messages(shop: Shop) -> None:
         1, FAILED, SECRET, message=SECRET, logs=(SECRET,), progress=(ServiceProgress("a", detail=SECRET),)
     )
     records = {
+        keys.protection("shop"): encode_record(FAILED_BACKUP),
         keys.application("broken"): encode_record(Application("broken", (status,))),
         keys.volume(gone, "old"): encode_record(
             Volume("old", gone, "shop", error=SECRET, loss=SECRET, loss_time=2**32)
         ),
     }
     cluster.run(cluster.store.etcd.txn([], [op_put(key, value) for key, value in records.items()]))
-    cluster.run(cluster.api.patch_backup("shop-db@1.service", {"error": SECRET, "warning": SECRET}))
     cluster.journal = f"{SECRET}\n"
     state = UnitState(WEB[0], gone, "", "loaded", "failed", "failed", "launched", error=SECRET)
     cluster.api.states = AsyncMock(return_value=[state])  # type: ignore[method-assign]
@@ -157,11 +156,11 @@ def test_a_viewer_reads_no_password_and_still_sees_what_runs(shop: Shop) -> None
     shop.write(1, f"db: {json.dumps(DB_IN_COMPOSE)}", f"command: [{SECRET}], labels: {{a: {SECRET}}}")
     with (shop.folder / "compose.yaml").open("a") as file:
         ours = {key: DB[key] for key in DB if key not in IN_COMPOSE} | {"constraints": {"conflicts": [f"{SECRET}*"]}}
-        file.write(f"\nx-flotilla: {json.dumps({'db': ours, 'web': SITES})}")
+        file.write(f"\nx-flotilla: {json.dumps({'db': ours, 'web': SITES, 'backup': BACKUP})}")
         file.write(f"\nnetworks: {{{SECRET}: }}\nconfigs: {{{SECRET}: {{content: {SECRET}}}}}")
     shop.ok("up")
     stored = shop.cluster.run(shop.cluster.store.state("shop")).release.description
-    assert [key for key in ("target", "before") if str(BACKUP[key]) in stored] == []
+    assert SECRET not in json.dumps(json.loads(stored)["backup"])
     commands = (["ps"], ["history"])
     shown_to_admins = [shop.ok(*words) for words in commands]
     with as_viewer():
@@ -188,7 +187,7 @@ def test_a_viewer_reads_no_password_and_still_sees_what_runs(shop: Shop) -> None
         "/records",
     }
     assert filtered <= {path for path in with_secret if restricted[path][0] == 200}
-    assert {"/backups", "/files", f"/units/{WEB[0]}/journal", "/applications/shop/releases/1"} <= with_secret
+    assert {"/operations", "/files", f"/units/{WEB[0]}/journal", "/applications/shop/releases/1"} <= with_secret
     assert restricted[f"/units/{WEB[0]}/status"][0] == 403
 
 
@@ -212,12 +211,13 @@ def test_notices_and_metrics_quote_no_program() -> None:
     image = Image(MagicMock())
     image.presence[machine.id], image.draining[machine.id] = machine, "{}"
     image.applications["shop"] = Application("shop", (ReleaseStatus(1, FAILED, message=SECRET),))
-    image.backups["db.service"] = BackupState(unsaved_on=machine.id, error=SECRET)
+    image.protections["shop"] = FAILED_BACKUP
     image.snapshots[machine.id, "shop"] = StoredSnapshot("shop", machine.id, error=SECRET)
     image.volumes[machine.id, "data"] = Volume("data", machine.id, "shop", error=SECRET, loss=SECRET)
     state = UnitState("db.service", machine.id, "", "loaded", "failed", "failed", "launched", error=SECRET)
     found = [
-        *(one for source in (notices.of_releases, notices.of_backups, notices.of_volumes) for one in source(image)),
+        *(one for source in (notices.of_releases, notices.of_volumes) for one in source(image)),
+        *notices.of_backups(image, 0),
         *notices.of_machines({}, image),
         *notices._of_state(state, False, state.name, "core-01"),
     ]

@@ -28,7 +28,11 @@ pytestmark = pytest.mark.usefixtures("deployed")
 
 
 def records(shop: Shop) -> dict[str, Volume]:
-    return {one.volume.name: one.volume for one in shop.cluster.run(shop.cluster.api.volumes.statuses())}
+    return {
+        one.volume.name: one.volume
+        for one in shop.cluster.run(shop.cluster.api.volumes.statuses())
+        if one.kind == "volume"
+    }
 
 
 def runs_on(shop: Shop) -> str:
@@ -57,7 +61,7 @@ def moving(shop: Shop, held: Task) -> Iterator[None]:
 
 def test_ls_says_where_volumes_are_and_what_would_be_lost(shop: Shop) -> None:
     row = " ".join(shop.ok("volume", "ls").splitlines()[1].split())
-    assert row == "shop_data shop core-a 1 MiB in use everything"
+    assert row == "shop_data shop core-a 1 MiB in use everything -"
     (shown,) = json.loads(shop.ok("-p", "shop", "volume", "inspect", "data"))
     assert (shown["machine"], shown["units"], shown["generation"]) == ("core-a", [UNIT], 1)
     assert "has no volume nothing" in shop.refused("volume", "inspect", "nothing")
@@ -237,14 +241,3 @@ def test_a_unit_waits_for_a_dead_machine_until_its_volumes_are_given_up(shop: Sh
     assert runs_on(shop).replace("a", "") == ""
     shop.ok("volume", "rm", "--yes", "shop_data", "shop_db_logs")
     wait("the unit", SECONDS, lambda: runs_on(shop).replace("a", ""), pause=0.05)
-
-
-def test_ls_shows_a_backup_only_for_volumes_that_were_in_it(shop: Shop) -> None:
-    shop.write(1, "db: {image: db, volumes: ['data:/data', '/logs', 'new:/new']}")
-    text = (file := shop.folder / "compose.yaml").read_text().replace("{data: }", "{data: {driver: local}, new: }")
-    file.write_text(f"{text}\nx-flotilla: {{db: {{backup: {{target: 'sftp:b@b:/b', password: word}}}}}}")
-    shop.ok("up")
-    made = {"time": "2026-12-20T03:30:00+00:00", "volumes": "shop_data\nshop_db_logs"}
-    shop.cluster.run(shop.cluster.api.patch_backup(UNIT, made))
-    listed = {one["name"]: one["last_backup"] for one in json.loads(shop.ok("volume", "ls", "--format=json"))}
-    assert listed == {"shop_data": made["time"], "shop_db_logs": made["time"], "shop_new": ""}

@@ -16,8 +16,9 @@ import pytest
 
 from flotilla.client.errors import CtlError
 from flotilla.common.machine_requests import VolumeTask
+from flotilla.common.volumes import Marker, Volume
 from flotilla.node import pool, storage, volume_tasks
-from flotilla.node.storage import Marker, Storage
+from flotilla.node.storage import Storage
 from flotilla.node.subfolders import open_below
 
 
@@ -32,7 +33,9 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def refusal(folder: Path, generation: int = 2) -> str:
     try:
-        volume_tasks.check(VolumeTask("check", str(folder), generation))
+        volume_tasks.check(
+            VolumeTask("check", str(folder), generation, record=Volume(str(folder), "a", generation=generation))
+        )
     except CtlError as error:
         return str(error)
     return ""
@@ -112,12 +115,22 @@ def test_a_copy_keeps_one_name_of_each_file_for_the_next_pass(folder: Path) -> N
     assert [one.stat().st_nlink for one in folder.iterdir()] == [1]
 
 
-def test_a_volume_that_binds_a_folder_may_be_restored(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    known = {"Mountpoint": str(folder), "Options": {"o": "bind", "device": "/srv/shop"}}
-    monkeypatch.setattr(storage, "inspect_volume", lambda _name: known)
-    monkeypatch.setattr(volume_tasks, "_is_restoring", lambda _unit: True)
-    volume_tasks.check(VolumeTask("check", "bound", 2, final=True, units=("db@1.service",)))
-    assert Storage("bound").marker() == Marker(2, restorer="db@1.service")
+def test_an_earlier_state_of_etcd_takes_no_move_back_whose_data_have_been_used(folder: Path) -> None:
+    folder.mkdir()
+    (folder / "file").touch()
+    Storage(str(folder)).mark(Marker(2, "t"))
+    assert refusal(folder) == ""
+    volume_tasks.discard(VolumeTask("discard", str(folder), 1, "t"))
+    volume_tasks.keep_aside(VolumeTask("keep-aside", str(folder), 1, "aside-1"))
+    assert (refusal(folder, 1), refusal(folder), os.listdir(folder)) == ("", "", ["file"])
+
+
+def test_an_earlier_state_of_etcd_starts_nothing_on_a_folder_that_has_moved_away(folder: Path) -> None:
+    folder.mkdir()
+    (folder / "file").touch()
+    Storage(str(folder)).mark(Marker(1, "t"))
+    volume_tasks.discard(VolumeTask("discard", str(folder), 2, "t"))
+    assert ("older" in refusal(folder, 1), os.listdir(folder)) == (True, ["file"])
 
 
 def test_a_subvolume_goes_with_volumes_that_are_removed_at_once(

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from flotilla.common.backups import BackupState
 from flotilla.common.unit.option import UnitOption
 from flotilla.common.volumes import Volume
 from flotilla.fleetd.cluster.model import Assignment, JobState, Machine, Target, Unit, UnitState
@@ -38,7 +37,6 @@ class World:
     waiting: dict[str, str] = field(default_factory=dict)
     moves: dict[str, str] = field(default_factory=dict)
     takeover_limit: int = 0
-    backups: dict[str, BackupState] = field(default_factory=dict)
     volumes: dict[tuple[str, str], Volume] = field(default_factory=dict)
     fails: set[str] = field(default_factory=set)
     """Units that do not come up with what they are assigned now."""
@@ -60,7 +58,6 @@ class World:
             dict(self.waiting),
             dict(self.moves),
             self.takeover_limit,
-            backups=dict(self.backups),
             volumes=dict(self.volumes),
         )
 

@@ -67,15 +67,15 @@ def test_backups_and_certificates_work_with_the_bundles_programs(shop: Applicati
         acme = {"email": "ops@wiki.example", "directory_url": authority.url, "ca_file": "/etc/pebble.pem"}
         ours = {
             "web": {"listen": [{"host": "wiki.example", "tls": True}], "acme": acme},
-            "db": {"backup": {"target": "/srv/backups", "password": "word"}},
+            "backup": {"target": "/srv/backups", "password": "word"},
         }
         wiki.deploy({"web": WEB, "db": DB}, ours=ours, volumes={"data": {}})
         curl = f"curl -sf --noproxy * --cacert {authority.roots} --resolve wiki.example:443:{lab.addresses[1]}"
         assert subprocess.check_output([*curl.split(), "https://wiki.example/"]) == b"shop\n"
     wiki.flotilla("exec", "-T", "db", "touch", "/data/saved")
-    lab.on(wiki.host("db"), "systemctl restart wiki-db-backup@1.service")
+    wiki.flotilla("backup")
     wiki.flotilla("exec", "-T", "db", "mv", "/data/saved", "/data/spoilt")
-    wiki.flotilla("volume", "restore", "--yes", "data")
+    wiki.flotilla("restore", "--yes")
     wiki.flotilla("volume", "move", "data")
     assert wiki.flotilla("exec", "-T", "db", "ls", "/data").strip() == "saved"
     wiki.flotilla("down", "--volumes", "--yes")

@@ -17,7 +17,7 @@ PREFIX = "/_coreos.com/fleet/"
 ALLOWED, DENIED = 0, 7
 """gRPC codes."""
 KEYS = (
-    *("unit/x.service", "target/x.service", "drain/x", "move/x.service", "member/x", "backup/x.service", "leader"),
+    *("unit/x.service", "target/x.service", "drain/x", "move/x.service", "member/x", "protection/x", "leader"),
     *(
         f"{kind}/{{{whose}}}{rest}"
         for kind, rest in (
@@ -30,7 +30,7 @@ KEYS = (
 WRITES = {
     "machine": ("presence/{own}", "state/{own}/", "ask/{own}/", "answer/{own}/", "announce/{own}/", "cut/{own}/"),
     "engine": ("leader", "target/", "assign/", "move/"),
-    "api": ("unit/", "metadata/", "drain/", "move/", "ask/", "answer/", "member/", "backup/"),
+    "api": ("unit/", "metadata/", "drain/", "move/", "ask/", "answer/", "member/", "protection/"),
 }
 Ask = Callable[[str, dict[str, Any]], tuple[int, str]]
 """Asks the gateway as the user: path and body to status and answer."""

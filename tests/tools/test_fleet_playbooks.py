@@ -49,13 +49,6 @@ def test_a_lost_machine_does_not_keep_others_from_being_drained_and_used_again(f
         assert fleet.cluster.store.present[MACHINES[1].id].draining is draining
 
 
-def test_a_volume_is_looked_for_beside_a_lost_machine(fleet: Fleet) -> None:
-    hosts = {"a-lost": machine(0, **LOST), "two": machine(1, **LOCAL)}
-    code, output = fleet.playbook("volume_restore", hosts, volume_unit="db@1.service", volume_time="2026-12-20")
-    assert code == 2, output
-    assert "db@1.service is on none of two: a-lost did not answer, so run this again when it is back" in output
-
-
 @pytest.mark.root
 def test_what_a_killed_run_has_left_is_not_deployed(fleet: Fleet, monkeypatch: pytest.MonkeyPatch) -> None:
     program, shop = fleet.folder / "bin" / "fleetctl", fleet.folder / "shop"

@@ -82,10 +82,10 @@ def test_a_host_after_a_local_one_is_not_taken_for_the_controller(fleet: Fleet) 
 
 def test_an_empty_guard_deploys_nothing(fleet: Fleet) -> None:
     proxies = [{"name": "front", "listen": [{"service": "web", "allow": None}]}]
-    code, output = fleet.deploy({"name": "web", "announce": [80], "backup": None}, service_proxies=proxies)
+    code, output = fleet.deploy({"name": "web", "announce": [80], "standby": None}, service_proxies=proxies)
     assert (code, fleet.units()) == (2, {})
     assert "listen.allow is empty" in " ".join(output.split())
-    assert "backup is empty" in " ".join(output.split())
+    assert "standby is empty" in " ".join(output.split())
 
 
 def test_without_fleet_there_is_one_reason(fleet: Fleet) -> None:

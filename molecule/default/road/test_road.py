@@ -180,15 +180,12 @@ def test_the_nightly_job_runs(road: Road) -> None:
 
 
 def test_deleted_rows_and_uploads_come_back_from_their_backups(road: Road) -> None:
-    road.user.run("fleetctl", "restart", "gallery-worker-backup@1", "gallery-db-backup@1")
-    time.sleep(1)  # --time is in whole seconds; it keeps out a backup that the timer makes after the deletion
+    road.flotilla("backup")
+    time.sleep(1)  # --time is in whole seconds; it keeps out a backup that is due after the deletion
     saved = time.strftime("--time=%Y-%m-%dT%H:%M:%S+00:00", time.gmtime())
     road.query("DELETE FROM gallery_picture")
     road.flotilla("exec", "web", "rm", "-r", "/uploads/originals")
-    road.flotilla("stop", "web")
-    for volume in ("gallery_db", "gallery_uploads"):
-        road.flotilla("volume", "restore", "--yes", saved, volume)
-    road.flotilla("start", "web")
+    road.flotilla("restore", "--yes", saved)
     road.check()
 
 

@@ -92,10 +92,14 @@ class Backup:
 
 @dataclass(frozen=True)
 class BackupList:
-    """The backups of a repository, the oldest first, and its address without credentials."""
+    """The backups of a repository, the oldest first, and its address without credentials.
+
+    :ivar local_to: the id of the machine that has read it, if it is on that one's own disk
+    """
 
     backups: tuple[Backup, ...] = ()
     address: str = ""
+    local_to: str = ""
 
 
 @dataclass(frozen=True)
@@ -124,7 +128,8 @@ class RestorePlan:
     :ivar application: whose copy it is
     :ivar time: of the copy; 0 if it is not known, or now
     :ivar settings: for BACKUP, the name of the cluster's file with the repository and its password
-    :ivar snapshot: for STANDBY, its name; "" for the newest
+    :ivar snapshot: for STANDBY, its name, or "" for the newest
+    :ivar upload: for UPLOAD, the token under which the machine has the files
     :ivar left: names of lost volumes that the copy lacks, and for which services go on waiting
     :ivar lines: what it does and loses, a sentence each
     """
@@ -135,6 +140,7 @@ class RestorePlan:
     time: float = 0.0
     settings: str = ""
     snapshot: str = ""
+    upload: str = ""
     left: tuple[str, ...] = ()
     lines: tuple[str, ...] = ()
 
@@ -222,6 +228,7 @@ class Protection:
     :ivar since: when the leader first saw that it asks for backups or verifications; 0 while it does not
     :ivar repository: the address of the one that has ``backup``, the newest
     :ivar backup_due: when the backup after that one is due; 0 if it asks for none
+    :ivar restored: when a backup was last restored
     :ivar ended: the last operation of each kind
     :ivar verified: by STANDBY and BACKUP
     :ivar warning: what the last backup has found that needs attention
@@ -233,6 +240,7 @@ class Protection:
     repository: str = ""
     backup: Optional[Backup] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
     backup_due: float = 0.0
+    restored: float = 0.0
     operation: Optional[Operation] = None  # noqa: UP045 (the same)
     ended: Mapping[str, Operation] = field(default_factory=dict)
     verified: Mapping[str, Verification] = field(default_factory=dict)

@@ -67,6 +67,7 @@ class Volume:
     :ivar missing: whether its machine has reported that it lacks these data
     :ivar copy_of: for data that were set aside, and for an old copy, the volume that they were
     :ivar label: what such a copy shares with the others of the same moment, such as ``aside-TIME``
+    :ivar restored: the title of the copy that it was last restored from, or ""
     :ivar undone: the migrations that these data lack as they went back in time, each with its unit's revision then
     """
 
@@ -91,6 +92,7 @@ class Volume:
     missing: bool = False
     copy_of: str = ""
     label: str = ""
+    restored: str = ""
     undone: Mapping[str, int] = field(default_factory=dict)
 
     @property
@@ -100,7 +102,7 @@ class Volume:
     @property
     def identity(self) -> Volume:
         """The part of the record that its machine keeps beside the data, and from which it can be made again."""
-        lasting = ("application", "generation", "previous", "kept_until", "id", "copy_of", "label")
+        lasting = ("application", "generation", "previous", "kept_until", "id", "copy_of", "label", "restored")
         return Volume(self.name, self.machine, used=True, **{name: getattr(self, name) for name in lasting})
 
 
@@ -273,6 +275,11 @@ class VolumeStatus:
     def is_lost(self) -> bool:
         """Whether its machine is away, or lacks the data."""
         return not self.present or self.volume.missing
+
+    @property
+    def is_awaited(self) -> bool:
+        """Whether it is lost, and services wait for it."""
+        return self.kind == RECORDED and self.is_lost and bool(self.units) and not self.may_be_left
 
     @property
     def at_risk(self) -> str:

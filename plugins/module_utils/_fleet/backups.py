@@ -23,9 +23,8 @@ from .._common.protection import (
     Operation,
     OperationRequest,
     Protection,
-    RestorePlan,
 )
-from .._common.volumes import BACKUP, RECORDED, STANDBY, Verification, VolumeList, format_iso_time
+from .._common.volumes import BACKUP, STANDBY, Verification, VolumeList, format_iso_time
 from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
 from .client import fleet_client
@@ -90,15 +89,6 @@ def _parse_time(text: str) -> float:
         raise OptionError(f"time is {text!r}: give one in ISO 8601, such as 2026-12-20T10:00:00+01:00") from None
 
 
-def _is_done(plan: RestorePlan, last: Operation | None) -> bool:
-    """Whether the last restore has brought this very copy to these volumes."""
-    if last is None or last.error or (last.plan.origin, last.plan.time) != (plan.origin, plan.time):
-        return False
-    return {(one.source.name, one.volume.id) for one in plan.volumes} <= {
-        (one.source.name, one.volume.id) for one in last.plan.volumes
-    }
-
-
 def restore(params: Params, check_mode: bool) -> dict[str, t.Any]:
     """Return the result of the module restore."""
     until, source = _parse_time(params["time"]) if params["time"] else 0, params["source"]
@@ -111,13 +101,15 @@ def restore(params: Params, check_mode: bool) -> dict[str, t.Any]:
     with closing(_Application(params)) as application:
         statuses = fetch(application.client, VolumeList, "POST", "/inventory").volumes
         own = [one for one in statuses if one.volume.application == application.name and not one.volume.copy_of]
-        is_sound = own and not any(one.is_lost and one.kind == RECORDED for one in own)
+        is_sound = own and not any(one.is_awaited for one in own)
         if is_sound and not until and origin != VOLUME:
             return unchanged
         request = replace(application.make_request(RESTORE), dry_run=True, origin=origin, until=until)
         request = replace(request, source=source * (origin == VOLUME), volumes=tuple(params["volumes"]))
         plan = application.begin(request).plan
-        if is_sound and _is_done(plan, application.read(application.name).ended.get(RESTORE)):
+        had = {(one.volume.id, one.volume.restored) for one in statuses}
+        wanted = {(one.volume.id, one.volume.restored) for one in plan.volumes if not one.is_global}
+        if is_sound and wanted and wanted <= had:
             return unchanged
         if not check_mode:
             application.carry_out(request.pin(plan))

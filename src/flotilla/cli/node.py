@@ -59,7 +59,7 @@ VERBS = {
     "volume-archive": Command(
         "...node.volume_tasks:volume_archive",
         "write or read a volume as a tar archive",
-        "export|import NAME | export-standby NAME APPLICATION",
+        "export NAME | export-standby NAME APPLICATION | import NAME TOKEN",
     ),
 }
 

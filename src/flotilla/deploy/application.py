@@ -58,7 +58,7 @@ class Application:
         deployment, warnings = Deployment(self.name, services, proxies), list[str]()
         if self._project and not errors:
             deployment, warnings = self._with_compose(self._project, deployment, state, images)
-        given = self._sources.settings.items()
+        given = ((name, one) for name, one in self._sources.settings.items() if one)
         settings: dict[str, Any] = {name: keys.read(SETTINGS[name], one, errors, f"{name}.") for name, one in given}
         deployment = replace(deployment, **settings)
         if errors := errors or validate(deployment, time.time()):

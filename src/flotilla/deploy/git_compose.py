@@ -37,6 +37,8 @@ class JobVariables:
     service_compose_variables: Mapping[str, object] = key("", default_factory=dict)
     service_list: object = key("", default=())
     service_proxies: object = key("", default=())
+    service_backup: Mapping[str, object] = key("", default_factory=dict)
+    service_verify: Mapping[str, object] = key("", default_factory=dict)
     service_timeout: int = key("", default=Policy.timeout)
     service_monitor: int = key("", default=Policy.monitor)
     service_rollback: bool = key("", default=Policy.rollback)
@@ -77,6 +79,7 @@ def deploy_compose(cluster: Cluster, variables: Mapping[str, object], folder: Pa
         _listed(given.service_list),
         _listed(given.service_proxies),
         _VARIABLES_HINT,
+        {"backup": given.service_backup, "verify": given.service_verify},
     )
     options = Options(
         Policy(

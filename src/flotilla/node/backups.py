@@ -18,10 +18,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from ..client.errors import CtlError
+from ..client.session import local_machine_id
 from ..common.data_calls import POSTGRES, CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
 from ..common.machine_requests import COPY_SECONDS
 from ..common.protection import SNAPSHOT, Backup, BackupList, SavedVolume
-from ..common.volumes import covers, time_text
+from ..common.volumes import covers, outermost, time_text
 from . import pool, restic, volume_tasks
 from .programs import output, run
 from .restic import Listing, Repository
@@ -62,7 +63,7 @@ def list_backups(repository: Repository, call: ListBackups) -> BackupList:
         raise CtlError(f"cannot use the repository {address} ({error}): {hint}") from None
     if is_known and not backups:
         raise CtlError(f"the repository {address} has had backups, and is empty: {hint}")
-    return BackupList(tuple(backups), address)
+    return BackupList(tuple(backups), address, local_machine_id() * repository.is_on_own_disk)
 
 
 def locate_folder(folder: str, mounts: Mapping[str, Sequence[str]], names: Sequence[str]) -> tuple[str, str]:
@@ -101,7 +102,7 @@ def _save_dump(repository: Repository, dump: Dump, call: SaveVolumes, container:
         if command == POSTGRES:
             folder = restic.run(["docker", "exec", container, "sh", "-c", _FIND_POSTGRES]).strip()
             command = _DUMP_POSTGRES
-        place = locate_folder(posixpath.normpath(folder), dump.mounts, [one.name for one in call.volumes])
+        place = locate_folder(posixpath.normpath(folder), dump.mounts, outermost(one.name for one in call.volumes))
         return *place, _save_archive(repository, container, command, call.token)
     except CtlError as error:
         raise CtlError(f"the dump of {dump.unit} has failed: {error}") from None
@@ -141,12 +142,14 @@ def find_subvolume(storages: Sequence[Storage]) -> Path:
 
 
 def _list_current(call: SaveVolumes) -> list[Storage]:
-    """Return the volumes that exist. None may have lost its data: it would become the newest backup."""
+    """Return the outermost volumes that exist. None may have lost its data: it would become the newest backup."""
     storages = [Storage(one.name) for one in call.volumes]
     for record, storage in zip(call.volumes, storages, strict=True):
         if record.used:
             volume_tasks.require_current(storage, record.generation, call.application)
-    return [one for one in storages if one.path]
+        if storage.path:
+            storage.require_one_file_system()
+    return [one for one in storages if one.path and one.name in outermost(record.name for record in call.volumes)]
 
 
 def save_volumes(repository: Repository, call: SaveVolumes) -> Backup:
@@ -160,6 +163,9 @@ def save_volumes(repository: Repository, call: SaveVolumes) -> Backup:
         for dump in (one for one in call.dumps if containers[one.unit]):
             name, path, snapshot = _save_dump(repository, dump, call, containers[dump.unit])
             dumps.setdefault(name, {})[path] = snapshot
+        for dump in (one for one in call.dumps if not containers[one.unit]):
+            for source, _subfolder in dump.mounts.values():  # its files are read instead
+                volume_tasks.require_unwritten(Storage(source))
         without = [f"{restic.format_path(name)}/{path}".rstrip("/") for name in dumps for path in dumps[name]]
         with _open_folders(call, storages) as folders:
             snapshot = repository.save_files(folders, call.token, without)

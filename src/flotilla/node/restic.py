@@ -103,7 +103,7 @@ def read_listing(text: str) -> Listing:
 
 
 def without_credentials(text: str) -> str:
-    return re.sub(r"(?<=://)[^/\s]*@", "", text)
+    return re.sub(r"(?<=://)\S*@", "", text)
 
 
 def summary(stderr: str) -> str:

@@ -28,7 +28,9 @@ from .storage import Storage, digest
 
 
 def _name_subject(plan: RestorePlan) -> str:
-    return f"staging of {min(one.volume.name for one in plan.volumes)}"
+    """Return what a later plan has in common with one that it replaces: one restore runs for each application."""
+    first = plan.volumes[0].volume
+    return f"staging of {plan.upload or (first.name if first.copy_of else first.application or first.name)}"
 
 
 def _locate_subvolume(plan: RestorePlan) -> Path:
@@ -42,8 +44,8 @@ def _discard(plan: RestorePlan) -> None:
         pool.delete(_locate_subvolume(plan))
         pool.trim()
     for name in (one.volume.name for one in plan.volumes if not one.in_pool):
-        with volume_tasks.take_over(name) as storage:
-            storage.incoming().remove()
+        with (volume_tasks.locked if plan.upload else volume_tasks.take_over)(name) as storage:
+            storage.incoming(plan.upload).remove()
 
 
 def discard_staged(call: DiscardStaged) -> None:
@@ -154,19 +156,24 @@ def _is_installed(storage: Storage, one: RestoredVolume, token: str) -> bool:
     return marker.token == token or (is_same and marker.generation >= one.volume.generation)
 
 
-def _overwrite(storage: Storage, marker: Marker, label: str, application: str) -> None:
+def _overwrite(storage: Storage, marker: Marker, call: InstallVolumes, application: str) -> None:
     """Replace the files of a mount point or a bound folder, after copying them aside."""
-    folder, begun = storage.find_files(), storage.marker()
+    folder, begun, label, incoming = (
+        storage.find_files(),
+        storage.marker(),
+        call.label,
+        storage.incoming(call.plan.upload),
+    )
     if not (begun and begun.token == marker.token):
         aside = Storage(f"{storage.name if storage.bound else folder}.{label}")
         volume_tasks.rsync(storage.name, f"{folder}/", f"{aside.create(like=folder)}/")
         output("sync", "--file-system", str(aside.folder))
         aside.mark_as_copy(storage.name, label, application)
         storage.mark(Marker(marker.generation, marker.token, complete=False))
-    volume_tasks.rsync(storage.name, "--ignore-times", f"{storage.incoming().folder}/", f"{folder}/")
+    volume_tasks.rsync(storage.name, "--ignore-times", f"{incoming.folder}/", f"{folder}/")
     output("sync", "--file-system", str(folder))
     storage.mark(marker)
-    storage.incoming().remove()
+    incoming.remove()
 
 
 def _require_replaceable(storage: Storage, one: RestoredVolume, staged: Path | None) -> None:
@@ -175,6 +182,7 @@ def _require_replaceable(storage: Storage, one: RestoredVolume, staged: Path | N
     if storage.path is None:
         return
     storage.require_unmounted()
+    storage.require_one_file_system()
     if foreign := storage.list_foreign_containers():
         raise CtlError(f"has the container {foreign[0]} with {storage.name}, which the cluster did not make: remove it")
     if not storage.can_be_renamed:
@@ -186,12 +194,12 @@ def _require_replaceable(storage: Storage, one: RestoredVolume, staged: Path | N
 def _install(storage: Storage, one: RestoredVolume, call: InstallVolumes, folder: Path) -> None:
     marker, application = Marker(one.volume.generation, call.token), one.volume.application
     if not storage.can_be_renamed:
-        _overwrite(storage, marker, call.label, application)
+        _overwrite(storage, marker, call, application)
         return
     if (begun := storage.marker()) is None or begun.token != call.token:
         storage.set_aside(call.label, application)
     if not one.in_pool:
-        storage.install(marker)
+        storage.install(marker, call.plan.upload)
         return
     storage.create(like=folder)
     storage.mark(Marker(marker.generation, call.token, complete=False))
@@ -212,7 +220,9 @@ def install_volumes(call: InstallVolumes) -> None:
             staged = live if live.exists() else _locate_subvolume(plan)
         for one in pending:
             storage = storages[one.volume.name]
-            _require_replaceable(storage, one, staged / storage.name if one.in_pool else storage.incoming().path)
+            _require_replaceable(
+                storage, one, staged / storage.name if one.in_pool else storage.incoming(plan.upload).path
+            )
         if call.dry_run:
             return
         if staged != live:

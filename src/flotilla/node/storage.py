@@ -280,10 +280,14 @@ class Storage:
             self.entry.unlink()
             pool.trim()
 
-    def incoming(self) -> Storage:
-        """Return the place on the same file system at which a copy is made before it takes this one's name."""
+    def incoming(self, upload: str = "") -> Storage:
+        """Return the place on the same file system at which a copy is made before it takes this one's name.
+
+        :param upload: the token of a client's upload, which the cluster does not keep apart from other copies
+        """
+        word = f"flotilla-upload-{digest(upload)}" if upload else INCOMING
         return Storage(
-            f"{os.path.realpath(self.name)}.{INCOMING}" if is_folder(self.name) else f"{INCOMING}.{digest(self.name)}"
+            f"{os.path.realpath(self.name)}.{word}" if is_folder(self.name) else f"{word}.{digest(self.name)}"
         )
 
     def check_free(self) -> None:
@@ -322,6 +326,13 @@ class Storage:
             raise CtlError(f"{path} is no folder, and only folders are copied: mount its folder, or add :ro")
         return path.resolve()
 
+    def require_one_file_system(self) -> None:
+        """Raise CtlError if something is mounted inside a folder, which a backup would leave out."""
+        if self.bound or is_folder(self.name):
+            top, mounts = f"{self.find_files()}/", json.loads(output("findmnt", "--json", "--list", "--output=TARGET"))
+            if inner := [one["target"] for one in mounts["filesystems"] if one["target"].startswith(top)]:
+                raise CtlError(f"has another file system at {inner[0]}, inside {self.name}: mount it beside that")
+
     def require_unmounted(self) -> None:
         """Raise CtlError if a running container has it."""
         if users := self.containers(writable=False):
@@ -358,9 +369,9 @@ class Storage:
         record = Volume(self.name, "", application, used=True, id=secrets.token_hex(8), copy_of=original, label=label)
         self.mark(Marker(1, record=record))
 
-    def install(self, marker: Marker) -> None:
+    def install(self, marker: Marker, upload: str = "") -> None:
         """Put the incoming copy in its place. An interruption leaves a marker that is not complete."""
-        incoming = self.incoming()
+        incoming = self.incoming(upload)
         self.check_free()
         if self.subvolume:
             self.remove()
@@ -369,7 +380,7 @@ class Storage:
         os.rename(incoming.folder, self.folder)
         output("sync", "--file-system", str(self.folder))
         self.mark(marker)
-        self.incoming().remove()
+        self.incoming(upload).remove()
 
 
 class StorageWithoutEngine(Storage):

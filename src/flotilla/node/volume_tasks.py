@@ -392,9 +392,8 @@ def volume_archive(_session: Session, arguments: list[str]) -> int:
                 snapshot = pool.find_snapshot(application)
                 with pool.hold(snapshot.path) as held:
                     return _run_tar(held / snapshot.get_folder(name), "--create", "--sparse", ".")
-            case ["import", name]:
-                Storage(name).incoming().remove()
-                return _run_tar(Storage(name).incoming().create(), "--extract", "--preserve-permissions")
+            case ["import", name, token]:
+                return _run_tar(Storage(name).incoming(token).create(), "--extract", "--preserve-permissions")
     except OSError as error:
         raise CtlError(f"cannot {arguments[0]} {arguments[1]}: {error}") from None
-    raise UsageError("give export or import with the name of a volume, or export-standby with its application too")
+    raise UsageError("give export NAME, export-standby NAME APPLICATION, or import NAME TOKEN")

@@ -19,6 +19,12 @@ from ..spec.service import Service
 from .data import data_mounts
 
 
+def has_snapshots(deployment: Deployment) -> bool:
+    """Whether one snapshot has all data of a deployment."""
+    services = deployment.services
+    return any(one.standby for one in services) and not any(one.is_global and data_mounts(one) for one in services)
+
+
 def choose_method(deployment: Deployment) -> str:
     """Return how the backups of a deployment get their data: SNAPSHOT, STOP or LIVE."""
     services, stop = deployment.services, deployment.backup and deployment.backup.stop
@@ -26,7 +32,7 @@ def choose_method(deployment: Deployment) -> str:
         return STOP
     if any(one.dump for one in services):
         return LIVE
-    if any(one.standby for one in services) and not any(one.is_global and data_mounts(one) for one in services):
+    if has_snapshots(deployment):
         return SNAPSHOT
     return STOP if stop is None else LIVE
 
@@ -130,6 +136,16 @@ def judge(deployment: Deployment, before: Deployment) -> tuple[list[str], list[s
         warnings.append(
             "all services will stop for each backup, while the files that have changed are read: to avoid that add"
             " standby, or dump for the database, or stop: false if there is none"
+        )
+    dumped = {mount.source for one in deployment.services if one.dump for mount in data_mounts(one)}
+    if (
+        dumped
+        and backup.stop is None
+        and not has_snapshots(deployment)
+        and (live := {one.source for one in mounts} - dumped)
+    ):
+        warnings.append(
+            f"backups read {', '.join(sorted(live))} while services write: a database there needs a dump too"
         )
     remote = {one.source for service in deployment.services for one in service.config.volumes if not one.is_on_machine}
     warnings += [f"{name} is on a file server, and in no backup: back it up there" for name in sorted(remote)]

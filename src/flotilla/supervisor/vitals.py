@@ -86,6 +86,13 @@ def disk_problem(folder: str, least: int, root: str = host.ROOT) -> str:
     return ""
 
 
+def _probe_disks(engine_root: str, least: int) -> str:
+    """Return the first problem of the machine's disks, or "". It blocks for as long as one, or the pool, does."""
+    if os.path.ismount(POOL_FOLDER):
+        disk_problem(POOL_FOLDER, 0)  # one that is read-only is repaired first, and judged then
+    return next(filter(None, (disk_problem(folder, least) for folder in (engine_root, STATE) if folder)), "")
+
+
 def _is_pool_read_only() -> bool:
     return os.path.ismount(POOL_FOLDER) and bool(os.statvfs(POOL_FOLDER).f_flag & os.ST_RDONLY)
 
@@ -158,8 +165,7 @@ class Vitals:
         while True:
             self._root = self._root or await self._engine.root()
             begun, least = time.monotonic(), ROOMY if DISK in self._faults.current else FULL
-            problems = (disk_problem(folder, least) for folder in (self._root, STATE) if folder)
-            look = asyncio.ensure_future(asyncio.to_thread(next, filter(None, problems), ""))
+            look = asyncio.ensure_future(asyncio.to_thread(_probe_disks, self._root, least))
             while not (await asyncio.wait([look], timeout=DISK_SECONDS))[0]:
                 self._see(DISK, "has a disk that does not answer: see 'journalctl -k' there", begun)
             self._see(DISK, problem := look.result() or await self._pool_problem(), begun)

@@ -64,8 +64,9 @@ def test_what_is_empty_or_backed_up_is_data_at_once(files: Files) -> None:
     (files.folder / "db").mkdir()
     (files.folder / "db/.gitignore").write_text("*")
     volumes = {"a": ["./acme.json:/a", "./db:/d", "./missing:/m"], "b": ["./conf:/c"]}
-    planned = plan(files, volumes, {"b": {"backup": {"target": "/backups", "password": "word"}}})
-    assert {f"Data=shop_{name}" for name in ("acme-json", "db", "missing", "conf")} <= list_lines(planned)
+    assert "Data=shop_conf" in list_lines(plan(files, volumes, {"backup": {"target": "/backups", "password": "word"}}))
+    planned = plan(files, volumes)
+    assert {f"Data=shop_{name}" for name in ("acme-json", "db", "missing")} <= list_lines(planned)
     assert planned.read_project_files("shop-a").keys() == {"shop_acme-json", "shop_db"}
 
 

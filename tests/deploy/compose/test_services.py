@@ -217,16 +217,10 @@ def test_services_that_share_a_volume_share_a_machine() -> None:
     assert later["shop-migrate"] == {"machine_of": "shop-web@1.service"}
 
 
-@pytest.mark.parametrize("ours", [{"backup": "yes"}, {"backup": {"restore": True}, "constraints": None}])
+@pytest.mark.parametrize("ours", [{"dump": "yes"}, {"dump": {"restore": True}, "constraints": None}])
 def test_what_is_no_description_is_left_for_the_role_to_refuse(ours: Service) -> None:
     described = read({"a": {}}, **{services.OURS: {"a": ours}}).services
     assert service_plan(described, [], "shop").errors
-
-
-def test_what_restores_its_data_may_move() -> None:
-    group = {"db": {"volumes": [{"type": "volume", "source": "data", "target": "/d"}]}}
-    ours = {"x-flotilla": {"db": {"backup": {"target": "/srv", "password": "x", "restore": True}}}}
-    assert constraints(read(group, **ours)) == {"shop-db": None}
 
 
 @pytest.mark.parametrize("mode", ["0440", 0o440])

@@ -16,7 +16,7 @@ from datetime import datetime, timedelta
 from ...client.errors import CtlError, UnreachableError, UsageError
 from ...client.session import err, out, tell
 from ...common.protection import RESTORE, VERIFY, VOLUME, OperationFailedError, OperationRequest, Protection, carry_out
-from ...common.volumes import BACKUP, RECORDED, STANDBY, advise_on_loss, size_text, time_text
+from ...common.volumes import BACKUP, STANDBY, advise_on_loss, size_text, time_text
 from ...deploy import operations
 from ...deploy.application import Application
 from ...deploy.errors import RefusedError
@@ -141,7 +141,7 @@ def restore_command(context: Context) -> int:
     if not given.lost:
         restore(context.name, _lend_settings(context) if origin in ("", BACKUP) else "")
         return 0
-    lost = (one for one in statuses if one.kind == RECORDED and one.is_lost and one.units and not one.may_be_left)
+    lost = (one for one in statuses if one.is_awaited)
     volumes = {
         one.volume.application: one.volume.name for one in lost if context.given_name in ("", one.volume.application)
     }

@@ -23,8 +23,9 @@ from pathlib import Path
 from ...client.errors import CtlError, UsageError
 from ...client.session import err, local_machine_id, out
 from ...client.ssh import Ssh, as_root, no_program
+from ...common.data_calls import DiscardStaged
 from ...common.layout import USR
-from ...common.machine_requests import DISCARD, INSPECT, VolumeTask
+from ...common.machine_requests import INSPECT, MachineRequest, VolumeTask
 from ...common.protection import RESTORE, UPLOAD, VOLUME, OperationRequest, RestorePlan
 from ...common.volume_moves import matching
 from ...common.volumes import STANDBY, VOLUME_NAME, Volume, VolumeStatus, is_folder, size_text
@@ -95,14 +96,17 @@ def _plan_copy(context: Context, request: OperationRequest) -> RestorePlan:
 def _copy_in(context: Context, folder: Path, request: OperationRequest) -> None:
     if not folder.is_dir():
         raise CtlError(f"{folder} is no folder: give one, or end the name of a volume with a colon")
-    (machine,), name = _plan_copy(context, request).machines, request.destination
+    plan = _plan_copy(context, request)
+    (machine,) = plan.machines
     total = sum(os.lstat(os.path.join(top, file)).st_size for top, _folders, files in os.walk(folder) for file in files)
     try:
-        pipe(_tar(folder, "--create", "."), _archive(context, machine, "import", name), total)
+        pipe(
+            _tar(folder, "--create", "."), _archive(context, machine, "import", request.destination, plan.upload), total
+        )
     except (CtlError, KeyboardInterrupt):
-        # at worst the next copy removes what is left
+        # at worst what is left stands in 'volume ls'
         with contextlib.suppress(CtlError):
-            do(context, machine, VolumeTask(DISCARD, name))
+            context.cluster.ask(MachineRequest.of(DiscardStaged(plan), machines=[machine]))
         raise
     run_operation(context, replace(request, machine=machine))
 

@@ -11,9 +11,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from ...common.data_calls import CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
-from ...common.protection import CHECK, LIVE, RESTORE, STOP, Backup, Protection
-from ...common.volumes import Volume, advise_on_loss, outermost, size_text, time_text
-from ...plan.backups import choose_method, list_dumps
+from ...common.protection import CHECK, LIVE, SNAPSHOT, STOP, Backup, Protection
+from ...common.volumes import Volume, advise_on_loss, size_text, time_text
+from ...plan.backups import choose_method, has_snapshots, list_dumps
+from ..releases.observe import stored_units
 from ..volumes.inventory import list_global_data
 from ..volumes.leader import WorkError, run_together
 from ..volumes.migrations import list_applied
@@ -25,8 +26,7 @@ from .run import Run
 
 def compute_keep_from(record: Protection, seconds: int, now: float) -> float:
     """Return the earliest time that has to stay restorable; 0 for all. A restore may have taken the wrong backup."""
-    restore = record.ended.get(RESTORE)
-    return 0 if not seconds or (restore and restore.ended > now - seconds) else now - seconds
+    return 0 if not seconds or record.restored > now - seconds else now - seconds
 
 
 def _list_dumps(run: Run, machine: str) -> tuple[Dump, ...]:
@@ -39,8 +39,8 @@ def _list_dumps(run: Run, machine: str) -> tuple[Dump, ...]:
     return tuple(dumps.values())
 
 
-async def _list_calls(run: Run) -> dict[str, SaveVolumes]:
-    """Return what each machine has to save, by its id."""
+async def _find_global_data(run: Run) -> None:
+    """Have the machines report the volumes of global services, which have no records."""
     leader = run.leader
     if any(one.is_global and list_global_data(run.image).intersection(one.claims.volumes) for one in run.list_units()):
         if failures := [
@@ -48,19 +48,23 @@ async def _list_calls(run: Run) -> dict[str, SaveVolumes]:
         ]:
             raise WorkError(failures[0])
         await run.note()  # the engine then knows what was written before
+
+
+def _list_calls(run: Run) -> dict[str, SaveVolumes]:
+    """Return what each machine has to save, by its id."""
     users, calls = Users(run.image), {}
     if not (data := users.list_data(run.name)):
         raise WorkError("none of its services has data yet: see 'flotilla ps'")
     for machine in sorted({one.machine for one in data}):
-        names = outermost(one.name for one in data if one.machine == machine)
+        own = [one for one in data if one.machine == machine]
         if run.image.is_gone(machine):
             raise WorkError(
-                f"{run.image.host_name(machine)} is not present: switch it on, or {advise_on_loss(names[0], run.name)}"
+                f"{run.image.host_name(machine)} is not present: switch it on, or {advise_on_loss(own[0].name, run.name)}"
             )
-        own = [one for one in data if one.machine == machine and one.name in names]
         # the services of other applications go on writing
         alone = (one.name for one in own if all(users.units[name].application == run.name for name in users.of([one])))
         method, volumes = choose_method(run.deployment), tuple(replace(one.identity, used=one.used) for one in own)
+        method = SNAPSHOT if method == LIVE and has_snapshots(run.deployment) else method  # for the files beside a dump
         call = SaveVolumes(
             run.deployment.backup_settings, run.name, run.token, method, volumes, _list_dumps(run, machine)
         )
@@ -86,10 +90,11 @@ async def _save_parts(run: Run, calls: Mapping[str, SaveVolumes], method: str) -
     first: list[Backup] = []
     if method == STOP:
         first = await _save(run, {machine: replace(call, method=LIVE, at_rest=()) for machine, call in calls.items()})
-        calls = {
-            machine: replace(call, since=part.time) for (machine, call), part in zip(calls.items(), first, strict=True)
-        }
+        begun = {machine: part.time for machine, part in zip(calls, first, strict=True)}
+        run.were_down = {one.name for one in stored_units(run.image, [run.name]) if not one.up}
         await run.stop_services()
+        # a release may have added volumes meanwhile
+        calls = {one: replace(call, since=begun.get(one, 0)) for one, call in _list_calls(run).items()}
         await run.note(progress="Saving what has changed meanwhile")
     history = run.image.applications.get(run.name)
     backup = Backup(time.time(), method, (), history.base[1] if history else 0, list_applied(run.image, run.name))
@@ -109,7 +114,8 @@ async def make_backup(run: Run) -> None:
     await run.await_release()
     if (settings := run.deployment.backup) is None:
         raise WorkError("it no longer asks for backups")
-    calls, file = await _list_calls(run), run.deployment.backup_settings
+    await _find_global_data(run)
+    calls, file = _list_calls(run), run.deployment.backup_settings
     known = run.record.get_repository_in_use(one for call in calls.values() for one in call.volumes)
     address = (await run.leader.call(min(calls), ListBackups(file, prepare=True, known=known))).address
     backup = await _save_parts(run, calls, choose_method(run.deployment))

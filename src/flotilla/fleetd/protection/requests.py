@@ -62,8 +62,10 @@ def may_interrupt(new: Operation, running: Operation | None) -> bool:
 
 
 def begin(record: Protection, operation: Operation) -> Protection:
-    """Return the record with a new operation, which also starts what an interrupted one has stopped."""
-    return replace(record, operation=replace(operation, stopped=record.operation.stopped if record.operation else ()))
+    """Return the record with a new operation. It starts what an interrupted one, or a broken restore, has stopped."""
+    earlier = (record.operation, record.ended.get(RESTORE) if operation.kind == RESTORE else None)
+    stopped = sorted({name for one in earlier if one for name in one.stopped})
+    return replace(record, operation=replace(operation, stopped=tuple(stopped)))
 
 
 def rank_readers(image: Image, application: str) -> list[str]:
@@ -109,11 +111,11 @@ class Requests:
                             image.apply(change)
         return image.get_protection(application)
 
-    async def _list(self, image: Image, deployment: Deployment, settings: str) -> BackupList:
+    async def _list(self, image: Image, deployment: Deployment, settings: str, first: str = "") -> BackupList:
         if not settings:
             _require_copy(BACKUP, deployment)
         failures, known = [], image.get_protection(deployment.name).get_repository_in_use(image.volumes.values())
-        for machine in rank_readers(image, deployment.name)[:READERS]:
+        for machine in sorted(rank_readers(image, deployment.name), key=first.__ne__)[:READERS]:
             if not (report := await self._ask(machine, MachineRequest.of(ListBackups(settings, known=known)))).failure:
                 return report.get(ListBackups)
             failures.append(f"{image.host_name(machine)}: {report.failure}")
@@ -144,7 +146,7 @@ class Requests:
             )
         if origin == BACKUP:
             copy = restore_plan.choose_backup(
-                (await self._list(image, deployment, settings)).backups, request, settings
+                await self._list(image, deployment, settings, request.machine), request, settings
             )
         else:
             copy = restore_plan.find_copy(image, replace(request, origin=origin))

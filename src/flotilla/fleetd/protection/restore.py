@@ -10,14 +10,16 @@ volume is exchanged, so that after an interruption no service starts on a mixtur
 
 from __future__ import annotations
 
+import asyncio
 import logging
+import time
 from collections.abc import Callable
 from dataclasses import replace
 
 from ...common.data_calls import DiscardStaged, InstallVolumes, StageVolumes
 from ...common.machine_requests import Call
-from ...common.protection import COMMITTED, STAGED, RestorePlan
-from ...common.volumes import advise_on_loss, format_aside_label
+from ...common.protection import COMMITTED, RESTORE, STAGED, RestorePlan
+from ...common.volumes import BACKUP, advise_on_loss, format_aside_label
 from ...spec import order
 from ..cluster.model import Unit
 from ..volumes.leader import WorkError, run_together
@@ -26,9 +28,11 @@ from ..volumes.store import write_records
 from ..volumes.users import RefusedError, Users
 from .requests import put_protection
 from .restore_plan import list_commit
-from .run import Run
+from .run import Run, list_running
 
 log = logging.getLogger(__name__)
+#: Of the exchange, whose answer may only have been lost.
+TRIES = 3
 
 
 async def _ask_all(run: Run, plan: RestorePlan, make: Callable[[RestorePlan], Call[None]]) -> None:
@@ -46,8 +50,11 @@ def _list_users(run: Run, plan: RestorePlan) -> list[Unit]:
 async def _commit(run: Run, plan: RestorePlan) -> None:
     engine = run.leader.engine
     while run.operation.stage != COMMITTED:
+        restored = time.time() if plan.origin == BACKUP else run.record.restored
         new, gone, copies = list_commit(run.image, plan)
-        record = put_protection(engine.keys, replace(run.record, operation=replace(run.operation, stage=COMMITTED)))
+        record = put_protection(
+            engine.keys, replace(run.record, restored=restored, operation=replace(run.operation, stage=COMMITTED))
+        )
         seen, revision = (
             engine.revision,
             await write_records(run.leader.etcd, run.image, new, gone, run.guards, copies, [record]),
@@ -58,6 +65,8 @@ async def _commit(run: Run, plan: RestorePlan) -> None:
 async def _prepare(run: Run, plan: RestorePlan, label: str) -> None:
     """Stage, stop, and write the new records. Until that last step, a failure leaves all volumes as they were."""
     if not run.operation.stage:
+        if run.may_start:  # what an interrupted backup has stopped need not wait for the download
+            await run.start_services(waits=False)
         await run.note(progress=f"Preparing the data of {plan.title}")
         await _ask_all(run, plan, StageVolumes)
         await run.note(stage=STAGED)
@@ -76,6 +85,23 @@ async def _prepare(run: Run, plan: RestorePlan, label: str) -> None:
     await _commit(run, plan)
 
 
+async def _exchange(run: Run, plan: RestorePlan, label: str) -> None:
+    """Have all machines put the staged data in place. Until they have, no service is started."""
+    run.may_start = False
+    for left in reversed(range(TRIES)):
+        try:
+            await _ask_all(run, plan, lambda own: InstallVolumes(own, run.token, label))
+        except WorkError as error:
+            if not left:
+                raise WorkError(
+                    f"{error}. Not all volumes are exchanged, so the services stay stopped: restore again"
+                ) from None
+            await asyncio.sleep(1)
+        else:
+            run.may_start = True
+            return
+
+
 async def _discard(run: Run, plan: RestorePlan) -> None:
     try:
         await _ask_all(run, plan, DiscardStaged)
@@ -86,18 +112,16 @@ async def _discard(run: Run, plan: RestorePlan) -> None:
 async def restore(run: Run) -> None:
     """Give volumes the data of the operation's plan, and set aside what they have."""
     plan, label = run.operation.plan, format_aside_label(run.operation.begun)
+    # after a restore that broke off, unless a person has started the services since
+    left = run.record.ended[RESTORE].stopped if RESTORE in run.record.ended else ()
+    run.may_start = not left or bool(list_running(run.image, left))
     if run.operation.stage != COMMITTED:
         try:
             await _prepare(run, plan, label)
         except (WorkError, RefusedError) as error:
             await _discard(run, plan)
             raise WorkError(f"{error}. Nothing was replaced.") from None
-    try:
-        await _ask_all(run, plan, lambda own: InstallVolumes(own, run.token, label))
-    except WorkError as error:
-        raise WorkError(
-            f"{error}. No service starts until all volumes are exchanged: run the same command again"
-        ) from None
+    await _exchange(run, plan, label)
     result = [f"{', '.join(sorted({one.volume.name for one in plan.volumes}))}: now with the data of {plan.title}."]
     if run.name and run.list_units() and not run.operation.stopped and not run.operation.result:
         result.append(f"The services were stopped, and stay so: run 'flotilla -p {run.name} start'.")

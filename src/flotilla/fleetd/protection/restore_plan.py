@@ -10,7 +10,15 @@ import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from ...common.protection import UPLOAD, VOLUME, Backup, OperationRequest, RestoredVolume, RestorePlan, SavedVolume
+from ...common.protection import (
+    UPLOAD,
+    VOLUME,
+    BackupList,
+    OperationRequest,
+    RestoredVolume,
+    RestorePlan,
+    SavedVolume,
+)
 from ...common.volumes import BACKUP, STANDBY, StoredSnapshot, Volume, covers, format_aside_label, is_folder, time_text
 from ..cluster.model import LAUNCHED
 from ..engine.host import counted
@@ -40,9 +48,9 @@ def is_lost(volume: Volume, image: Image) -> bool:
     return volume.missing or image.is_gone(volume.machine)
 
 
-def choose_backup(backups: Sequence[Backup], request: OperationRequest, settings: str) -> Copy:
+def choose_backup(listing: BackupList, request: OperationRequest, settings: str) -> Copy:
     """Return the newest backup until the request's time. Times are listed in whole seconds. Raises RefusedError."""
-    name = request.application
+    name, backups = request.application, listing.backups
     if not backups:
         raise RefusedError(f"{name} has no backup yet: make one with 'flotilla -p {name} backup'")
     if not (earlier := [one for one in backups if not request.until or int(one.time) <= request.until]):
@@ -52,7 +60,7 @@ def choose_backup(backups: Sequence[Backup], request: OperationRequest, settings
         )
     backup = earlier[-1]
     plan = RestorePlan(BACKUP, name, time=backup.time, settings=settings)
-    return Copy(plan, [(one.name, one) for one in backup.volumes], backup.local_to, backup.migrations)
+    return Copy(plan, [(one.name, one) for one in backup.volumes], listing.local_to, backup.migrations)
 
 
 def find_standby(image: Image, application: str, machine: str = "") -> StoredSnapshot | None:
@@ -91,9 +99,12 @@ def _find_volumes(image: Image, request: OperationRequest) -> Copy:
         hint = "say with --machine which one is meant" if found else "give the name of one from 'flotilla volume ls'"
         raise RefusedError(f"the cluster has {'several copies' if found else 'no copy'} called {name}: {hint}")
     (first,) = found
-    together = [
-        v for v in rows if (v.machine, v.application, v.label) == (first.machine, first.application, first.label)
-    ]
+    same = [one for one in rows if (one.application, one.label) == (first.application, first.label)]
+    keys, together = {one.key for one in rows}, [one for one in same if one.machine == first.machine]
+    elsewhere = {one.copy_of for one in together if (one.machine, one.copy_of) not in keys}
+    # a restore has set volumes aside on each machine with data
+    others = (one for one in same if one not in together and not image.is_gone(one.machine))
+    together += [one for one in others if (one.machine, one.copy_of) in keys and one.copy_of not in elsewhere]
     volumes = [
         (request.destination or one.copy_of or one.name, SavedVolume(one.name, one.machine, size=one.size))
         for one in (together if first.label and not request.destination else found)
@@ -105,7 +116,9 @@ def find_copy(image: Image, request: OperationRequest) -> Copy:
     """Return the copy that a request means, unless that is a backup. Raises RefusedError."""
     if request.origin == UPLOAD:
         return Copy(
-            RestorePlan(UPLOAD, request.application), [(request.destination, SavedVolume("", ""))], request.machine
+            RestorePlan(UPLOAD, request.application, upload=request.token),
+            [(request.destination, SavedVolume("", ""))],
+            request.machine,
         )
     original = request.source.removesuffix(f".{STANDBY}")
     owners = [
@@ -138,6 +151,7 @@ class _Planner:
         own = (one for one in image.volumes.values() if one.application == self._name and not one.copy_of)
         named = (one for one in image.volumes.values() if one.name == request.destination)
         self._current = {one.key: one for one in (*own, *named, *self._users.list_data(self._name))}
+        self._skipped: list[str] = []
         self._targets: dict[tuple[str, str], str] = {}
 
     def _select(self) -> list[tuple[str, SavedVolume]]:
@@ -156,13 +170,20 @@ class _Planner:
             lambda one, source: one.id and one.id == source.id,
             lambda one, source: one.machine == (source.machine or self._copy.machine),
             lambda one, _source: one.key in self._image.volumes,
+            lambda _one, _source: self._copy.plan.origin == BACKUP,  # a global service on new machines
         ):
             for name, source in list(waiting):
                 if found := next((one for one in free.values() if one.name == name and is_meant(one, source)), None):
                     waiting.remove((name, source))
                     yield name, source, free.pop(found.key)
-        if self._request.destination or not self._units:
+        if self._request.destination or self._request.volumes or not self._units:
             yield from ((name, source, None) for name, source in waiting)
+        else:
+            self._skipped = sorted({name for name, _source in waiting})
+
+    def _find_reader(self, source: SavedVolume) -> str:
+        """Return the only machine that can read a volume of the copy, or ""."""
+        return source.machine if self._copy.plan.origin == VOLUME else self._copy.machine
 
     def _choose_for_new(self, name: str, source: SavedVolume) -> str:
         """What was on one machine comes to one machine."""
@@ -170,7 +191,9 @@ class _Planner:
         usable = sorted(one.id for one in image.machines().values() if not (one.draining or one.faults))
         if ("", source.machine) not in self._targets:
             ranked = sorted(usable, key=lambda one: (one in self._targets.values(), one != source.machine))
-            self._targets["", source.machine] = self._copy.machine or self._request.machine or next(iter(ranked), "")
+            self._targets["", source.machine] = (
+                self._find_reader(source) or self._request.machine or next(iter(ranked), "")
+            )
         if not (machine := self._targets["", source.machine]):
             raise RefusedError(
                 f"no machine can take {name}, as all are drained or have faults: choose one with --machine"
@@ -179,13 +202,15 @@ class _Planner:
             raise RefusedError(f"{name} belongs to another application by now: restore only the other volumes")
         return machine
 
-    def _choose_for_group(self, volume: Volume) -> str:
+    def _choose_for_group(self, volume: Volume, source: SavedVolume) -> str:
         """Return the machine on which the services of a volume go on."""
         image, group = self._image, self._users.group(volume)
         needed = {name for unit in self._users.of(group) for name in self._users.units[unit].needs.data}
         # some may have been restored before
         beside = [v.machine for v in self._current.values() if v.name in needed and volume.machine in v.previous]
-        wanted = self._copy.machine or (volume.machine if not image.is_gone(volume.machine) else self._request.machine)
+        wanted = self._find_reader(source) or (
+            volume.machine if not image.is_gone(volume.machine) else self._request.machine
+        )
         if (wanted := wanted or next(iter(beside), "")) == volume.machine:
             return wanted
         refusals = self._users.refusals(group, later=True)
@@ -201,7 +226,7 @@ class _Planner:
             )
         return wanted
 
-    def _replace(self, old: Volume) -> Volume:
+    def _replace(self, old: Volume, source: SavedVolume) -> Volume:
         """Return the record that takes the place of another."""
         if old.key not in self._image.volumes:
             return old
@@ -213,7 +238,9 @@ class _Planner:
         if others := [one.name for one in units if one.application != self._name and one.desired == LAUNCHED]:
             raise RefusedError(f"{others[0]} uses {old.name} too: first stop that with 'fleetctl stop {others[0]}'")
         if old.key not in self._targets:
-            self._targets |= dict.fromkeys((one.key for one in self._users.group(old)), self._choose_for_group(old))
+            self._targets |= dict.fromkeys(
+                (one.key for one in self._users.group(old)), self._choose_for_group(old, source)
+            )
         return succeed(old, self._targets[old.key], self._now)
 
     def _list_volumes(self) -> Iterator[RestoredVolume]:
@@ -227,7 +254,7 @@ class _Planner:
                 raise RefusedError(f"{name} cannot be copied onto itself: give another name")
             if origin == STANDBY and is_folder(name):
                 raise RefusedError(f"a standby copy cannot be copied to the folder {name}: give the name of a volume")
-            new = self._replace(old) if old else Volume(name, self._choose_for_new(name, source), self._name)
+            new = self._replace(old, source) if old else Volume(name, self._choose_for_new(name, source), self._name)
             is_global = old is not None and old.key not in self._image.volumes
             new = replace(
                 new,
@@ -235,6 +262,7 @@ class _Planner:
                 id="" if is_global else new.id or secrets.token_hex(8),
                 size=source.size or new.size,
                 undone=undone,
+                restored=source.name if origin == VOLUME else self._copy.plan.title,
             )
             replaces = old.machine if old else new.machine * (new.key in self._image.found)
             yield RestoredVolume(
@@ -272,6 +300,8 @@ class _Planner:
             yield f"{one.volume.name} on {host(one.volume.machine)} gets the data of {title}{kept}."
             if old and plan.origin == BACKUP and one.source.id not in ("", old.id):
                 yield f"That backup is of an earlier volume called {old.name}, or of another cluster."
+        for name in self._skipped:
+            yield f"That copy also has a {name} that no service uses now: name it to have it restored."
         for volume in left:
             if volume.name in plan.left:
                 yield f"{volume.name} is lost and not in that copy, so its services go on waiting."

@@ -62,6 +62,10 @@ class Run:
     def __init__(self, leader: Leader, operation: Operation) -> None:
         self.leader, self.name, self.token = leader, operation.application, operation.token
         self.release, self.deployment = Release(), Deployment(self.name)
+        self.may_start = True
+        """Whether services may be started; not on data of which only a part is restored."""
+        self.were_down: Collection[str] = ()
+        """Units that are started without waiting for them, as they were not up before."""
 
     @property
     def image(self) -> Image:
@@ -210,7 +214,7 @@ class Run:
         ]
         for step in self._list_steps({*stopped, *jobs, *running}):
             await self._set_state([name for name in step if not (failure and name in jobs)], LAUNCHED)
-            failure = failure or (await self._await_up(step) if waits else "")
+            failure = failure or (await self._await_up({*step}.difference(self.were_down)) if waits else "")
         await self.note(stopped=())
         if failure:
             raise WorkError(f"{failure.rstrip('.')}: see 'flotilla -p {self.name} logs'" if self.name else failure)

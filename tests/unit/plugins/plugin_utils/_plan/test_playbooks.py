@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What demo.yml, reboot.yml, drain.yml, volume_restore.yml and rotate_certs.yml do, and what they refuse."""
+"""What demo.yml, reboot.yml, drain.yml and rotate_certs.yml do, and what they refuse."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import (
     drain,
     reboot,
     rotation,
-    volume_restore,
 )
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, facts, host, three
 
@@ -80,40 +79,6 @@ def test_one_machine_has_to_stay_in_use():
     assert drain.plan_drain(FIRST, THREE, Memory(), "core-01", machines).problems == []
     (problem,) = drain.plan_drain(FIRST, THREE, Memory(), "core-01,core-02", machines).problems
     assert problem.startswith("no machine would be left for units besides core-01, core-02: undrain")
-
-
-def restored(unit="db@1.service", again=False, **answers):
-    gathered = {name: {"__volume_found": answer} for name, answer in answers.items()}
-    return volume_restore.plan_volume_restore(FIRST, THREE, Memory(), gathered, unit, again)
-
-
-def backup(is_there):
-    return {"stdout": json.dumps({"id": "b1", "told": "that of noon", "folders": ["/a", "/b"], "is_there": is_there})}
-
-
-def test_no_volume_is_restored_if_one_machine_refuses():
-    refused = {"stdout": json.dumps({**json.loads(backup(False)["stdout"]), "refusal": "web writes too"})}
-    plan = restored(a=backup(False), b=refused)
-    assert (plan.problems, plan.backups) == (["on b: web writes too"], {})
-
-
-def test_volumes_are_restored_once_unless_that_is_asked_for():
-    answers = {"a": backup(False), "b": backup(True), "c": {"stdout": ""}, "d": {"unreachable": True}}
-    plan = restored(**answers)
-    assert (plan.backups, plan.saver) == ({"a": "b1"}, "db-backup@1.service")
-    assert plan.told == {
-        "a": "db@1.service on a: /a, /b will be replaced by that of noon",
-        "b": "db@1.service on b: /a, /b have been restored already from that of noon",
-    }
-    plan = restored("logs.service", again=True, **answers)
-    assert (plan.backups, plan.saver) == ({"a": "b1", "b": "b1"}, "logs-backup.service")
-
-
-def test_a_unit_that_is_nowhere():
-    (problem,) = restored(a={"stdout": ""}).problems
-    assert problem.startswith("db@1.service is on none of a: give the whole name")
-    (problem,) = restored(a={"stdout": ""}, b={"unreachable": True}).problems
-    assert problem.startswith("db@1.service is on none of a: b did not answer")
 
 
 def test_a_rotation_goes_on_with_what_was_begun():

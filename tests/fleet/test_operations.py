@@ -1,0 +1,233 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Backups, restores, clones and verifications on a real etcd, with real leaders; machines only pretend to copy."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import datetime
+from typing import Any
+
+import pytest
+from release_cluster import SECONDS, Task
+from shop import Shop, send
+from support.wait import wait
+
+from flotilla.cli.flotilla.backups import parse_until
+from flotilla.common import protocol
+from flotilla.common.protection import OperationRequest, Protection
+from flotilla.fleetd.protection import operations, verify
+from flotilla.fleetd.protection.requests import Requests
+
+DB, MIGRATE, WEB = "shop-db@1.service", "shop-migrate.service", "shop-web@1.service"
+BACKUP = {"target": "sftp:b:/b", "password": "word", "times": "*-02-29"}
+TOKEN = "0123456789abcdef"
+
+
+def write(shop: Shop, version: int = 1, volumes: tuple[str, ...] = ("data",), **ours: Any) -> None:
+    services = {
+        "db": {"image": "db", "volumes": [f"{name}:/{name}" for name in volumes]},
+        "migrate": {"image": f"migrate:{version}", "depends_on": ["db"]},
+        "web": {
+            "image": "web",
+            "ports": ["80:80"],
+            "depends_on": {"migrate": {"condition": "service_completed_successfully"}},
+        },
+    }
+    file = {
+        "name": "shop",
+        "services": services,
+        "volumes": dict.fromkeys(volumes),
+        "x-flotilla": {"backup": BACKUP, **ours},
+    }
+    (shop.folder / "compose.yaml").write_text(json.dumps(file))
+
+
+def list_rows(shop: Shop) -> dict[str, dict[str, Any]]:
+    return {one["name"]: one for one in json.loads(shop.ok("volume", "ls", "--format=json"))}
+
+
+def read_record(shop: Shop) -> Protection:
+    return shop.cluster.run(shop.cluster.api.volumes.read_image()).get_protection("shop")
+
+
+def is_up(shop: Shop) -> bool:
+    return {DB, WEB} <= shop.cluster.running().keys()
+
+
+@pytest.fixture
+def saved(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> Shop:
+    """The database is on a, and has a backup."""
+    monkeypatch.setattr(verify, "MONITOR_SECONDS", 0)
+    shop.cluster.volumes["a"] = {"shop_data"}
+    write(shop)
+    shop.ok("up")
+    wait("its volume", SECONDS, lambda: shop.cluster.run(shop.cluster.api.volumes.statuses())[0].volume.id, pause=0.05)
+    shop.ok("backup")
+    return shop
+
+
+@contextmanager
+def holding(shop: Shop, kind: str, held: Task) -> Iterator[None]:
+    """Begin an operation without a client that waits, and run the block while a call of it does not end."""
+    cluster, api = shop.cluster, shop.cluster.api
+    cluster.tasks.clear()
+    cluster.held.add(held)
+    cluster.run(Requests(api.etcd, api.keys, api.ask).submit(OperationRequest("shop", kind, TOKEN)))
+    wait("the call", SECONDS, lambda: held in cluster.tasks, pause=0.02)
+    yield
+    cluster.held.clear()
+    wait("the operation's end", SECONDS, lambda: not read_record(shop).operation, pause=0.05)
+
+
+def test_only_what_was_in_a_backup_is_shown_as_saved_and_a_restore_repeats_later_migrations(saved: Shop) -> None:
+    saved.ok("restore", "--yes")
+    assert [saved.starts(name) for name in (DB, MIGRATE, WEB)] == [3, 1, 3]
+    write(saved, 2, ("data", "new"))
+    saved.ok("up")
+    assert {name: bool(one["last_backup"]) for name, one in list_rows(saved).items()} == {
+        "shop_data": True,
+        "shop_new": False,
+    }
+    assert "shop_new is not restored, and stays" in saved.ok("restore", "--yes")
+    assert (saved.starts(MIGRATE), is_up(saved), "up to date" in saved.ok("up")) == (3, True, True)
+
+
+@pytest.mark.parametrize(
+    ("kind", "call", "runs"),
+    [
+        ("backup", ("a", "save-volumes", True), False),
+        ("restore", ("a", "stage-volumes", False), True),
+        ("restore", ("a", "install-volumes", True), False),
+    ],
+)
+def test_the_next_leader_finishes_an_operation(saved: Shop, kind: str, call: Task, runs: bool) -> None:
+    with holding(saved, kind, call):
+        assert {name in saved.cluster.running() for name in (DB, WEB)} == {runs}
+        for words in () if runs else (["up"], ["down"], ["volume", "move", "shop_data"]):
+            assert f"is stopped for a {kind}" in saved.refused(*words)
+        (leader,) = (one for one in saved.cluster.machines if one.engine.leading)
+        saved.cluster.run(leader.engine.resign())
+        wait("another try", SECONDS, lambda: saved.cluster.tasks.count(call) == 2, pause=0.05)
+    assert (read_record(saved).get_error(kind), is_up(saved)) == ("", True)
+
+
+def test_whatever_step_fails_the_services_run_on_with_their_data(saved: Shop) -> None:
+    for words, call in (
+        (["backup"], ("a", "save-volumes", True)),
+        (["restore", "--yes"], ("a", "stage-volumes", False)),
+        (["restore", "--yes"], ("a", "install-volumes", False)),
+    ):
+        saved.cluster.failures = {call: "has no room"}
+        assert "core-a: has no room" in saved.refused(*words)
+        assert (is_up(saved), list_rows(saved)["shop_data"]["generation"], len(saved.cluster.backups)) == (True, 1, 1)
+    assert saved.list_data_notices() == ["shop: the backup has failed: core-a: has no room"]
+
+
+def test_services_stay_stopped_while_only_a_part_may_be_restored(saved: Shop) -> None:
+    saved.cluster.failures = {("a", "install-volumes", True): "has no room"}
+    assert ("restore again" in saved.refused("restore", "--yes"), WEB in saved.cluster.running()) == (True, False)
+    saved.cluster.failures = {}
+    saved.ok("restore", "--yes")
+    assert (is_up(saved), saved.list_data_notices()) == (True, [])
+
+
+def test_a_restore_interrupts_a_backup_and_starts_what_that_has_stopped(saved: Shop) -> None:
+    with holding(saved, "backup", ("a", "save-volumes", True)):
+        saved.ok("restore", "--yes")
+        assert is_up(saved)
+    assert len(saved.cluster.backups) == 1
+
+
+def test_no_service_starts_while_one_of_its_lost_volumes_is_in_no_backup(saved: Shop) -> None:
+    write(saved, 1, ("data", "new"))
+    saved.ok("up")
+    saved.cluster.run(saved.cluster.machines[0].die())
+    wait("the loss", SECONDS, lambda: "machine away" in saved.ok("volume", "ls"), pause=0.1)
+    starts = saved.starts(DB)
+    assert "'flotilla volume rm shop_new'" in saved.refused("restore", "--lost", "--yes")
+    assert (saved.starts(DB), list_rows(saved)["shop_data"]["present"]) == (starts, True)
+    saved.ok("volume", "rm", "--yes", "shop_new")
+    wait("the database", SECONDS, lambda: saved.starts(DB) > starts, pause=0.05)
+
+
+def test_backups_and_checks_come_by_themselves_and_are_missed(saved: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    wait("the next time", SECONDS, lambda: read_record(saved).backup_due, pause=0.05)
+    left = read_record(saved).backup_due - time.time()
+    assert [len(saved.list_data_notices(left + more)) for more in (0, 3600)] == [0, 1]
+    saved.cluster.failures["a", "check-repository", False] = "a pack is damaged"
+    monkeypatch.setattr(operations, "CHECK_SECONDS", 1)
+    write(saved, backup={**BACKUP, "times": "*:*:0/3", "stop": False})
+    assert "update  (backup)" in saved.ok("up")
+    wait("both", SECONDS, lambda: saved.cluster.backups[1:] and saved.list_data_notices(), pause=0.1)
+    assert [list_rows(saved)["shop_data"][key] for key in ("last_backup", "error")] == ["", "core-a: a pack is damaged"]
+    assert saved.starts(DB) == 2
+
+
+def test_a_clone_stays_one_and_goes_with_its_volumes(saved: Shop) -> None:
+    clone, cluster = ("up", "-p", "preview", "--clone=shop"), saved.cluster
+    cluster.failures = {(letter, "stage-volumes", False): "has no room" for letter in "abc"}
+    assert ("has no room" in saved.refused(*clone), saved.starts("preview-db@1.service")) == (True, 0)
+    cluster.failures, cluster.volumes["c"] = {}, {"preview_data"}
+    assert "is in use, by the volume preview_data" in saved.refused(*clone)
+    cluster.volumes["c"].clear()
+    assert "passwords of shop, from the backup of" in saved.ok(*clone)
+    write(saved, 2)
+    assert "keeps the data that it has" in saved.ok("up", "-p", "preview")
+    assert (saved.routes(), saved.starts("preview-migrate.service"), saved.starts(MIGRATE)) == (
+        [(80, "shop-web")],
+        2,
+        1,
+    )
+    assert "is in use" in saved.refused("up", "--clone=preview")
+    assert "preview_data" in saved.refused("-p", "preview", "down"), "it asks"
+    saved.ok(*clone, "--for=2s")
+    wait("its end", SECONDS, lambda: not cluster.history("preview").releases, pause=0.1)
+    assert (cluster.volumes, is_up(saved)) == ({"a": {"shop_data"}, "b": set(), "c": set()}, True)
+
+
+def test_a_backup_that_fails_its_verification_is_no_longer_shown(saved: Shop) -> None:
+    write(saved, verify={"check": {"db": "test -s /data/rows"}})
+    saved.ok("up")
+    saved.cluster.failures = {(letter, "run-command", False): "it has exited with 1" for letter in "abc"}
+    assert "the check of shop-db fails" in saved.refused("verify")
+    assert (list_rows(saved)["shop_data"]["last_backup"], len(saved.list_data_notices())) == ("", 1)
+    saved.cluster.failures = {}
+    saved.ok("verify")
+    assert ([bool(one["backup_verified"]) for one in list_rows(saved).values()], saved.list_data_notices()) == (
+        [True],
+        [],
+    )
+    assert (saved.cluster.history("shop-verify").releases, saved.starts("shop-verify-web@1.service")) == ((), 2)
+
+
+def test_what_makes_no_sense_is_refused(shop: Shop) -> None:
+    for wrong in (
+        {"kind": "migrate"},
+        {"token": "../x"},
+        {"settings": "other/Backup"},
+        {"origin": "upload"},
+        {"until": 1e300},
+    ):
+        body = {"application": "shop", "kind": "restore", "token": TOKEN, **wrong}
+        assert send(shop, "POST", "/operations", body, protocol.OURS)[0] == 400, wrong
+    shop.up(1)
+    for words in (["backup"], ["backup", "ls"], ["restore"], ["verify"], ["verify", "standby"]):
+        assert "deploy it with" in shop.refused(*words)
+    assert "no application other" in shop.refused("up", "-p", "preview", "--clone=other")
+    assert "a name of its own" in shop.refused("up", "--clone=shop")
+    for words in (["up", "--for=3d"], ["up", "--clone=x", "--for=soon"], ["restore", "--time=once"]):
+        assert shop(*words)[0] == 2
+
+
+@pytest.mark.parametrize(
+    ("text", "meant"),
+    [("yesterday", "2026-12-19 23:59:59"), ("2026-12-01", "2026-12-01 23:59:59"), ("3h", "2026-12-20 07:00")],
+)
+def test_a_day_stands_for_its_end(text: str, meant: str) -> None:
+    assert parse_until(text, datetime(2026, 12, 20, 10)) == datetime.fromisoformat(meant).timestamp()
