@@ -196,7 +196,7 @@ test-network: venv apt-lists base ## names, isolation, routes, NAT and faults of
 	$(BIN)/pytest -v tests/network
 
 .PHONY: test-volumes
-test-volumes: venv base ## volumes that move, are lost, copied and taken over; standby copies; Patroni (POWER_CUTS=2): about 25 minutes
+test-volumes: venv base ## volumes that move, are lost, copied and taken over; standby copies; Patroni (POWER_CUTS=2): about 50 minutes
 	$(BIN)/pytest -v -rP tests/volumes
 
 .PHONY: test-healing
@@ -247,7 +247,7 @@ test-monitoring: venv apt-lists base ## Prometheus on three hosts, and an alert 
 	$(BIN)/pytest -v tests/monitoring
 
 .PHONY: test-backup
-test-backup: venv apt-lists base ## PostgreSQL under load loses its machine and comes back with its last backup (BACKUP_MB=50)
+test-backup: venv apt-lists base ## backups, restores, clones and verifications of PostgreSQL under load; a generated history (BACKUP_MB=50)
 	$(BIN)/pytest -v -rP tests/backup
 
 .PHONY: test-old-units

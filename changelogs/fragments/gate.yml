@@ -9,7 +9,6 @@ bugfixes:
   - The old container of an update stops, and a machine without fleetd is fenced in time, also while systemd is reloaded again and again.
   - etcd - the preflight refuses members whose packages, or package and bundle, are more than one minor version apart.
   - A machine whose subnet has changed, as in a disaster recovery, gives up its old address. It could cut the machine off from another one.
-  - "``flotilla volume restore --lost`` and ``disaster_recovery.yml`` no longer fail for a service that restores itself."
   - A plan is refused if a weaker guard leads around that of a path, or if ``x-flotilla`` is misspelt.
   - A plan is refused if a built service that is renamed, gets more replicas or becomes global would start without its data.
   - An anonymous volume inside an application's own ``cache`` or ``tmp`` folder is kept.

@@ -1,7 +1,7 @@
 ---
 bugfixes:
   - backups - a restore is refused while another service or job may write to any volume that it replaces.
-  - backups - a restore leaves a volume alone that the backup does not have, and a notice names one that starts empty.
+  - backups - a restore leaves a volume alone that the backup does not have.
   - backups - the time that is listed for a backup selects that backup.
   - fleetd - a fence also ends a running scheduled job and stops its timer, and does not wait for a stop or an update in progress.
   - applications - dependants stop first in ``flotilla stop`` and ``down``, and on a machine that shuts down, is drained or moves a volume. ``flotilla start``

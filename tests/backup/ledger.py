@@ -21,15 +21,14 @@ DB = {
     "healthcheck": {"test": "pg_isready -U shop -h 127.0.0.1", "interval": "1s", "start_period": "120s"},
     "stop_signal": "SIGINT",
 }
-# It ends unless the database is there at its start, and notes at its stop whether it still is.
-SERVE = """nc db 5432 </dev/null; httpd -p 80 -h /uploads
+# It notes if it starts before the database, and if it stops before it.
+SERVE = """nc db 5432 </dev/null || touch /tmp/early; httpd -p 80 -h /uploads
 trap 'nc db 5432 </dev/null && echo first >/uploads/stopped; exit' TERM; sleep 100000 & wait"""
 WEB = {
     "image": "flotilla/busybox:1",
     "command": ["sh", "-ec", SERVE],
     "volumes": ["more:/uploads"],
     "ports": ["8071:80"],
-    "restart": "no",
     "depends_on": {"migrate": {"condition": "service_completed_successfully"}},
 }
 

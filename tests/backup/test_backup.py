@@ -55,6 +55,7 @@ def test_all_data_return_to_one_time_and_what_they_replace_can_be_had_back(
     assert "shop-migrate will run again" in shop.flotilla("restore", "--yes", f"--time={first['time']}")
     assert (count_rows(shop) >= saved, shop.sh("web", "cat /uploads/file")) == (True, "good")
     assert query(shop, "SELECT count(price) FROM entries") == "0", "the new code has its schema"
+    assert "early" not in shop.sh("web", "ls /tmp")
 
     shop.flotilla("restore", "--yes", "--from", *shop.list_aside())
     assert (count_rows(shop) < saved, shop.sh("web", "cd /uploads; cat file stopped").split()) == (

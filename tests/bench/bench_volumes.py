@@ -2,9 +2,9 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""PostgreSQL with 1 GB under writes: moves, a failover, and what a standby costs. ``make bench-volumes``.
+"""PostgreSQL with 1 GB under writes: moves, clones, a failover, and what a standby costs. ``make bench-volumes``.
 
-The failover is also measured with 4 GB. The lines of figures are printed as they come.
+Clones and the failover are also measured with 4 GB. The lines of figures are printed as they come.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ import pytest
 from support import peers, postgresql
 from support.lab import Lab
 from support.shop_with_data import Shop
+from support.wait import wait
 
 SCALE = 68  # of pgbench, for 1 GB
 SECONDS = 60
@@ -130,7 +131,7 @@ def test_rates(shop: Database) -> None:
 
 def last_copy_seconds(lab: Lab, host: str) -> float:
     """What btrfs itself takes for the last snapshot of a move, which is in no cache, to the same disk."""
-    script = """set -e; cd /var/lib/flotilla/pool; set -- $(ls -d shop/snapshot-* | tail -n 2); mkdir floor
+    script = """set -e; cd /var/lib/flotilla/pool; set -- $(ls -d shop/snapshot-*/ | tail -n 2); mkdir floor
     find $2 -type f -size +1M -exec dd if={} iflag=nocache count=0 status=none \\;
     TIMEFORMAT=%R; { time { btrfs -q send -p $1 $2 | btrfs -q receive floor; sync -f .; }; } 2>&1
     btrfs -q subvolume delete floor/*; rmdir floor"""
@@ -160,11 +161,43 @@ def recovery_seconds(shop: Database) -> float:
     return (ready - begun).total_seconds()
 
 
-@pytest.mark.parametrize("gigabytes", [1, 4])
-def test_failover(shop: Database, gigabytes: int) -> None:
-    if gigabytes > 1:
-        shop.fill(gigabytes)
+@pytest.fixture(scope="module", params=[1, 4])
+def gigabytes(shop: Database, request: pytest.FixtureRequest) -> int:
+    if request.param > 1:
+        shop.fill(request.param)
         shop.flotilla("volume", "move", "data")  # the copy has caught up after that
+    return request.param
+
+
+def await_answers(shop: Database, host: str, since: float) -> float:
+    """Return the seconds from a time until PostgreSQL was ready, by its own log, as questions would slow it down."""
+    lines = f"journalctl --unit={shop.name}-db@1.service --since=@{since:.3f} -q -o short-unix --grep='ready to accept'"
+    ready = float(wait("the database", 180, lambda: shop.lab.on(host, lines, check=False), pause=1).split()[0])
+    query = CHECKPOINT.replace("-c CHECKPOINT", "-Atc 'SELECT count(*) FROM pgbench_branches'")
+    assert int(shop.sh("db", query)) >= SCALE
+    return ready - since
+
+
+def test_clone(shop: Database, gigabytes: int) -> None:
+    """A checkpoint before each turn leaves the clone and the restart the same log to replay."""
+    clone, host = Database(shop.lab, shop.folder, "preview"), shop.machine()
+    shop.sh("db", CHECKPOINT)
+    with under_load(shop, "the source of a clone") as source:
+        begun = time.time()
+        clone.up("--clone=shop", "--monitor=0")
+        cloned = await_answers(clone, host, begun)
+    clone.flotilla("down", "--yes")
+    shop.sh("db", CHECKPOINT)
+    with under_load(shop, "a restart after a kill"):
+        begun = float(shop.lab.on(host, "date +%s.%N; docker kill shop-db-1 >/dev/null"))
+        restarted = await_answers(shop, host, begun)
+    print(
+        f"{gigabytes} GB: clone {cloned:.1f} s, restart {restarted:.1f} s, ratio {cloned / restarted:.2f}", flush=True
+    )
+    assert (source["failed"], source["lost"]) == (0, 0)
+
+
+def test_failover(shop: Database, gigabytes: int) -> None:
     lab, dying = shop.lab, shop.machine()
     with under_load(shop, f"a failover with {gigabytes} GB") as failover:
         time.sleep(SECONDS)

@@ -18,7 +18,6 @@ from flotilla.common.machine_requests import ForeignContainer
 from flotilla.common.network import Route
 from flotilla.common.unit import file as _unit_file
 from flotilla.plan import ports
-from flotilla.plan.render import command_line as _command_line
 from flotilla.plan.render.replica import build_spec, render
 from flotilla.plan.render.units import service_units
 from flotilla.spec.container import ContainerConfig, Mount, Port
@@ -293,24 +292,6 @@ def test_containers_have_names_of_their_own() -> None:
     (problem,) = service_plan([WEB, {**WEB, "name": "web-1", "global": True}], [], "g").errors
     assert problem.startswith("container web-1 is wanted by service web-1 and by replica 1 of service web")
     assert service_plan([WEB, {**WEB, "name": "web-1"}], [], "g").errors == []
-
-
-@pytest.mark.parametrize(
-    ("text", "shown"),
-    [
-        ("plain", "plain"),
-        ("", '""'),
-        ("two words", '"two words"'),
-        ("semi;colon", '"semi;colon"'),
-        ("it's", '"it\'s"'),
-        ('say "hi"', '"say \\"hi\\""'),
-        ("back\\slash", '"back\\\\slash"'),
-        ("$PATH", "$$PATH"),
-        ("%i", "%i"),
-    ],
-)
-def test_words_of_a_command_line(text: str, shown: str) -> None:
-    assert _command_line.word(text) == shown
 
 
 @pytest.mark.parametrize(

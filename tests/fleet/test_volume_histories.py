@@ -4,8 +4,9 @@
 
 """What has had data never starts with none, with older data or with a second writer, in generated histories.
 
-The planner, the scheduler, the choice of moves, standbys and failovers, and a machine's check of its volumes are the
-real ones. Disks are dictionaries: each run of a unit appends a new row to its volumes.
+The planner, the scheduler, the choice of moves, standbys and failovers, the plans of restores and clones, the
+correction of records, what is shown, and a machine's check of its volumes are the real ones. Disks are dictionaries:
+each run of a unit appends a new row to its volumes.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import os
+from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple, cast
@@ -24,23 +26,34 @@ from support.planning import StillCluster, plan_sources, report
 from world import A, B, C, World
 
 from flotilla.client.errors import CtlError
-from flotilla.common.releases import Release
+from flotilla.common.data_calls import FoundVolume, Inventory, StandbyReport
+from flotilla.common.protection import RESTORE, OperationRequest, RestorePlan, SavedVolume
+from flotilla.common.releases import Clone, Release
 from flotilla.common.unit.claim import Claims
 from flotilla.common.unit.file import requirements, serialize
 from flotilla.common.unit.name import expand
-from flotilla.common.volumes import BACKUP, STANDBY, MovePlan, StoredSnapshot, Volume
+from flotilla.common.volumes import ASIDE, BACKUP, STANDBY, UNCHECKED, Marker, MovePlan, StoredSnapshot, Volume
 from flotilla.deploy.sources import Sources
 from flotilla.etcd import KV, WatchEvent
 from flotilla.fleetd.cluster.keys import Keys
 from flotilla.fleetd.cluster.model import Machine, Target, Unit, encode_machine
 from flotilla.fleetd.engine.image import Image
-from flotilla.fleetd.volumes.leader import WorkError
-from flotilla.fleetd.volumes.standby import choose_standby, may_fail_over
+from flotilla.fleetd.protection.restore_plan import Copy, find_copy, list_commit, plan_restore
+from flotilla.fleetd.releases.clones import list_copies
+from flotilla.fleetd.volumes.inventory import reconcile
+from flotilla.fleetd.volumes.leader import WorkError, describe_snapshot
+from flotilla.fleetd.volumes.readiness import apply_report
+from flotilla.fleetd.volumes.standby import may_fail_over, needless, rank_standbys
+from flotilla.fleetd.volumes.status import Statuses
 from flotilla.fleetd.volumes.store import aborted, moved, moving
 from flotilla.fleetd.volumes.users import RefusedError, Users
-from flotilla.node.storage import Marker, Storage
-from flotilla.node.volume_tasks import require_current
-from flotilla.plan.release import ReleasePlan, plan_rollback
+from flotilla.node.storage import Storage
+from flotilla.node.volume_tasks import confirm_marker, require_current
+from flotilla.plan.clones import plan_seed
+from flotilla.plan.data import own_data
+from flotilla.plan.isolation import isolate
+from flotilla.plan.release import Known, ReleasePlan, plan_rollback
+from flotilla.spec.deployment import Deployment
 
 machines = st.sampled_from([A, B, C])
 mounts = st.lists(st.sampled_from(["rows", "files", "logs", "/srv/shop"]), max_size=2, unique=True)
@@ -50,7 +63,6 @@ applications = st.dictionaries(
 with_standby = st.dictionaries(
     st.sampled_from(["db", "web"]), st.tuples(st.sampled_from([["rows"], ["rows", "files"]]), st.just(2)), min_size=1
 )
-BACKED_UP = {"backup": {"target": "sftp:b@b:/b", "password": "word"}}
 Rows = tuple[int, ...]
 
 
@@ -58,15 +70,15 @@ class Stored(NamedTuple):
     """A volume on a disk, with as much of a :class:`Storage` as its check needs."""
 
     rows: Rows = ()
-    generation: int = 0
+    noted: Marker | None = None
     name: str = ""
 
     @property
     def path(self) -> Path | None:
-        return Path() if self.generation else None
+        return Path() if self.noted else None
 
     def marker(self) -> Marker | None:
-        return Marker(self.generation) if self.generation else None
+        return self.noted
 
     def is_empty(self) -> bool:
         return not self.rows
@@ -99,10 +111,14 @@ class Histories(RuleBasedStateMachine):
         self.world = World(machines={one: Machine(one) for one in (A, B, C)})
         self.disks: dict[str, dict[str, Stored]] = {one: {} for one in (A, B, C)}
         self.newest: dict[str, Rows] = {}
-        self.backups: dict[str, Rows] = {}
+        self.backup: list[tuple[SavedVolume, Rows]] = []
+        self.found: dict[tuple[str, str], Volume] = {}
+        self.without_images: set[str] = set()
+        self.etcd: tuple[Any, ...] = ()
+        """What the last snapshot of etcd has."""
         self.snapshots: dict[tuple[str, str], StoredSnapshot] = {}
-        self.copies: dict[str, dict[str, Rows]] = {}
-        """What the standby copy on each machine has."""
+        self.copies: dict[str, tuple[StoredSnapshot, dict[str, Rows]]] = {}
+        """The snapshot on each machine's disk."""
         self.numbers = itertools.count(1)
         self.claims: dict[object, Claims] = {}
         self.releases: list[Release] = []
@@ -134,6 +150,7 @@ class Histories(RuleBasedStateMachine):
             image.apply(WatchEvent(key, KV(key, encode_machine(machine).encode(), 1, 1), 1))
         image.draining.update(dict.fromkeys(self.drained, "{}"))
         image.snapshots.update(self.snapshots)
+        image.found.update(self.found)
         return image
 
     def users(self) -> Users:
@@ -174,23 +191,157 @@ class Histories(RuleBasedStateMachine):
                 assert written.setdefault(volume, machine) == machine, f"{volume} has writers on two machines"
                 assert rows == self.newest.get(volume, ()), f"{name} lacks the newest {volume}"
                 self.newest[volume] = (*rows, next(self.numbers))
-                self.disks[machine][volume] = Stored(self.newest[volume], record.generation)
-                self.world.volumes[record.key] = replace(record, used=True)
+                self.world.volumes[record.key] = used = replace(record, used=True, id=record.id or self.make_name())
+                marker = confirm_marker(self.disks[machine].get(volume, Stored()).noted, used.identity)
+                self.disks[machine][volume] = Stored(self.newest[volume], marker)
 
-    @rule(application=applications, is_saved=st.booleans())
-    def deploy(self, application: dict[str, tuple[list[str], int]], is_saved: bool) -> None:
+    def make_name(self) -> str:
+        return f"{next(self.numbers):010d}"
+
+    def write(self, new: Iterable[Volume], gone: Iterable[Volume], snapshots: Iterable[StoredSnapshot]) -> None:
+        for one in gone:
+            del self.world.volumes[one.key]
+        self.world.volumes |= {one.key: replace(one, leftovers={}) for one in new}
+        self.snapshots |= {one.key: one for one in snapshots}
+
+    def take_inventory(self, machine: str) -> None:
+        disk, image = self.disks[machine], self.image()
+        volumes = tuple(FoundVolume(name, one.noted, one.is_empty()) for name, one in disk.items())
+        inventory = Inventory(volumes, self.copies.get(machine, ())[:1])
+        result = reconcile(image, Users(image), machine, inventory, (), 0)
+        self.write(result.new, result.gone, result.snapshots)
+        for one in result.new:
+            for other in one.leftovers:
+                assert one.leftovers[other].startswith(ASIDE), "no data are removed for an inventory"
+                self.disks[other].pop(one.name, None)
+        for one in result.unmarked:
+            disk[one.name] = disk[one.name]._replace(noted=confirm_marker(disk[one.name].noted, one.identity))
+        self.found = {key: one for key, one in self.found.items() if key[0] != machine}
+        self.found |= {one.key: one for one in result.found}
+
+    @rule()
+    def pass_a_minute(self) -> None:
+        """Machines report and are checked. Then all data are listed, and just the sound standbys are shown."""
+        for machine in sorted(self.world.machines):
+            self.take_inventory(machine)
+        for key, one in self.snapshots.items():
+            if one.is_copy and one.machine in self.world.machines:
+                said = StandbyReport(
+                    one.machine in self.copies, obstacle="lacks" * (one.machine in self.without_images)
+                )
+                self.snapshots[key] = apply_report(one, said, "", one)
+        for one in list(needless(self.users(), self.image())):
+            assert self.world.units or not one.is_copy, "a standby copy outlives its application"
+            del self.snapshots[one.key]
+            self.copies.pop(one.machine, None)
+        rows = Statuses(self.image()).list_all()
+        busy = {one.volume.name for one in rows if one.volume.token}
+        having = {(machine, name) for machine in self.world.machines for name in self.disks[machine].keys() - busy}
+        assert having <= {one.volume.key for one in rows}
+        for row in (one for one in rows if one.standby and one.standby.ready):
+            sound = self.world.machines.keys() & self.copies.keys() - self.without_images - {row.volume.machine}
+            assert any(row.volume.name in self.copies[one][1] for one in sound), "a damaged standby is shown"
+
+    def list_shown(self) -> list[Volume]:
+        """Return the volumes that are shown with a standby."""
+        return [one.volume for one in Statuses(self.image()).list_all() if one.standby and one.standby.ready]
+
+    @rule()
+    def kill_where_a_standby_is_shown(self) -> None:
+        self.pass_a_minute()
+        for volume in self.list_shown()[:1]:
+            event("a kill where a standby is shown")
+            units = self.users().of([volume])
+            if not volume.origin:
+                self.kill(volume.machine)
+                assert self.fail_over(volume), "no failover is made"
+            self.run()
+            before = next(self.numbers)
+            self.go_on_moving_with(self.world.volumes[volume.key].token, fails=False)
+            self.run()
+            assert (all(map(self.world.where, units)), self.newest[volume.name][-1] > before) == (True, True)
+
+    @rule(machine=machines, is_repaired=st.booleans())
+    def prune(self, machine: str, is_repaired: bool) -> None:
+        """The machine loses its images, unless they are brought back, and the volumes that no container has."""
+        (self.without_images.discard if is_repaired else self.without_images.add)(machine)
+        users = self.users()
+        self.disks[machine] = {
+            name: one for name, one in self.disks[machine].items() if users.of([Volume(name, machine)])
+        }
+
+    @rule()
+    def save_etcd(self) -> None:
+        if all(one.used and not one.token for one in self.world.volumes.values()):
+            world = self.world
+            records = (world.units, world.targets, world.assigns, world.volumes, self.snapshots, self.found)
+            self.etcd = (self.current, *map(dict, records))
+
+    @precondition(lambda self: self.etcd)
+    @rule()
+    def restore_etcd(self) -> None:
+        """As the playbook does it: with all machines, which then say what they have."""
+        world = self.world
+        self.end_moves([one for one in world.volumes.values() if one.token])
+        for machine in self.disks:
+            self.come_back(machine)
+        self.pass_a_minute()
+        self.current, *records = self.etcd
+        world.units, world.targets, world.assigns, world.volumes, self.snapshots, self.found = map(dict, records)
+        self.pass_a_minute()
+        left = {name for disk in self.disks.values() for name in disk} | {name for _machine, name in world.volumes}
+        self.newest = {name: rows for name, rows in self.newest.items() if name in left}
+
+    @precondition(lambda self: self.current.description)
+    @rule()
+    def clone(self) -> None:
+        """A clone gets each volume from a machine that has it, under a name that is not in use."""
+        self.pass_a_minute()
+        source, state = Deployment.from_json(self.current.description), self.cluster().state("preview")
+        for origin, copy in list_copies(self.image(), source).items():
+            event(f"a clone of a {origin}")
+            deployment, _unused = isolate(source, "preview", Clone("shop"))
+            seed = plan_seed(deployment, Known(state, copy=copy))
+            assert not self.newest.keys() & {name for one in deployment.services for name in own_data(one)}
+            assert len(seed.volumes) == len(copy.volumes)
+            for name, machine in ((one.source.name, one.volume.machine) for one in seed.volumes):
+                assert name in (self.copies[machine][1] if origin == STANDBY else self.disks[machine])
+
+    @precondition(lambda self: self.backup)
+    @rule(origin=st.sampled_from([BACKUP, STANDBY]))
+    def restore(self, origin: str) -> None:
+        """Rows may go here, but only those of volumes that the plan names."""
+        self.pass_a_minute()
+        image, request = self.image(), OperationRequest("shop", RESTORE, "token", origin=origin)
+        backup = Copy(RestorePlan(BACKUP, "shop"), [(one.name, one) for one, _rows in self.backup])
+        with contextlib.suppress(RefusedError):
+            plan = plan_restore(image, request, backup if origin == BACKUP else find_copy(image, request), 0)
+            self.write(*list_commit(image, plan))
+            event(f"a restore from a {origin}")
+            for new in (one.volume for one in plan.volumes):
+                (line,) = (line for line in plan.lines if line.startswith(f"{new.name} on "))
+                assert "set aside" in line or not any(new.name in self.disks[one] for one in self.world.machines)
+                saved = (
+                    {one.name: rows for one, rows in self.backup} if origin == BACKUP else self.copies[new.machine][1]
+                )
+                self.newest[new.name] = saved[new.name]
+                self.disks[new.machine][new.name] = Stored(saved[new.name], confirm_marker(None, new.identity))
+
+    @rule(application=applications)
+    def deploy(self, application: dict[str, tuple[list[str], int]]) -> None:
         """Renames, shares, unshares and scales, as each application is unrelated to the one before."""
-        self.submit(application, BACKED_UP if is_saved else {})
+        self.submit(application, {})
 
     @rule(application=with_standby)
     def deploy_with_standby(self, application: dict[str, tuple[list[str], int]]) -> None:
         self.submit(application, {"standby": "1m"})
         self.copy_and_back_up()
 
-    @initialize(application=with_standby, more=st.sampled_from([{}, BACKED_UP, {"standby": "1m"}]))
+    @initialize(application=with_standby, more=st.sampled_from([{}, {"standby": "1m"}]))
     def start(self, application: dict[str, tuple[list[str], int]], more: dict[str, Any]) -> None:
         self.submit(application, more)
         self.copy_and_back_up()
+        self.save_etcd()
 
     def submit(self, application: dict[str, tuple[list[str], int]], more: dict[str, Any]) -> None:
         services = [{**service(name, *one), **(more if one[0] else {})} for name, one in application.items()]
@@ -219,22 +370,20 @@ class Histories(RuleBasedStateMachine):
                 [one for one in self.world.volumes.values() if one.target and machine in (one.machine, one.target)]
             )
 
-    @precondition(lambda self: self.world.volumes)
-    @rule(which=st.integers(0, 9), at_once=st.booleans())
-    def lose_and_recover(self, which: int, at_once: bool) -> None:
-        """Kill a machine with data. The cluster fails over if it may; else a person restores a backup, if any."""
-        volume = self.volume(which)
-        if len(self.world.machines) > 1:
-            self.kill(volume.machine)
-        image, volume = self.image(), self.world.volumes[volume.key]
-        own = (users := Users(image)).protection(volume)
-        origin = STANDBY if own and may_fail_over(own, users, image) else BACKUP
+    def fail_over(self, volume: Volume) -> bool:
+        """Begin a failover if the cluster would."""
+        own = (users := Users(image := self.image())).protection(volume)
         with contextlib.suppress(RefusedError):
-            if image.is_gone(volume.machine):
-                self.begin(users.plan_move(volume, "", origin), origin)
-                if at_once:
-                    self.run()
-                    self.go_on_moving(fails=False)
+            if own and may_fail_over(own, users, image):
+                self.begin(users.plan_move(own.volumes[0], "", STANDBY), STANDBY)
+                return True
+        return False
+
+    @precondition(lambda self: self.world.volumes and len(self.world.machines) > 1)
+    @rule(which=st.integers(0, 9))
+    def kill_a_machine_with_data(self, which: int) -> None:
+        self.kill((volume := self.volume(which)).machine)
+        self.fail_over(volume)
 
     @rule(machine=machines)
     def reinstall(self, machine: str) -> None:
@@ -248,27 +397,30 @@ class Histories(RuleBasedStateMachine):
         users = Users(image := self.image())
         usable = [one for one in image.volumes.values() if not image.is_gone(one.machine) and self.is_current(one)]
         rows = {one.key: self.disks[one.machine].get(one.name, Stored()).rows for one in usable if not one.token}
-        self.backups |= {key[1]: one for key, one in rows.items() if users.status(image.volumes[key]).saved_by}
-        for name, own in users.protected.items():
+        if (data := users.list_data("shop")) and all(one.key in rows for one in data):
+            self.backup = [(SavedVolume(one.name, one.machine, one.id), rows[one.key]) for one in data]
+        for own in users.protected.values():
             with contextlib.suppress(WorkError):
                 if not own.error and all(one.key in rows for one in own.volumes):
-                    target, number = choose_standby(own, users, image, 0, 0), f"{next(self.numbers):010d}"
-                    held = {one.name: one.generation for one in own.volumes}
+                    target = rank_standbys(own, users, image, 0, 0)[0]
+                    content = describe_snapshot(image, own, self.make_name(), 0)
                     self.snapshots = {key: replace(one, late=True) for key, one in self.snapshots.items()}
-                    self.snapshots[target, name] = StoredSnapshot(name, target, number, 0, own.machine, held)
-                    self.copies[target] = {one.name: rows[one.key] for one in own.volumes}
+                    self.write((), (), [content, replace(content, machine=target, obstacle=UNCHECKED)])
+                    held = {one.name: rows[one.key] for one in own.volumes}
+                    self.copies |= dict.fromkeys((own.machine, target), (content, held))
+                    self.pass_a_minute()
+                    is_sound = target not in self.without_images and not self.drained & {own.machine, target}
+                    assert len(self.list_shown()) == len(held) * is_sound, "just a sound standby is shown"
 
     def volume(self, which: int) -> Volume:
         return self.world.volumes[sorted(self.world.volumes)[which % len(self.world.volumes)]]
 
     def recovered(self, volume: Volume) -> Rows:
-        """The data with which a failover or a restore goes on: the only time at which rows may be lost."""
-        event(f"recovered from {volume.origin}")
-        if volume.origin == BACKUP:
-            return self.backups.get(volume.name, ())
-        rows, newest = self.copies[volume.target].get(volume.name, ()), self.newest.get(volume.name, ())
+        """The data with which a failover goes on: all rows up to its copy."""
+        event("a failover")
+        rows, newest = self.copies[volume.target][1].get(volume.name, ()), self.newest.get(volume.name, ())
         assert rows == newest[: len(rows)], f"the standby copy has other data than {volume.name}"
-        assert volume.name in self.copies[volume.target] or not volume.used, f"{volume.name} starts empty"
+        assert volume.name in self.copies[volume.target][1] or not volume.used, f"{volume.name} starts empty"
         return rows
 
     @rule(machine=machines)
@@ -303,11 +455,14 @@ class Histories(RuleBasedStateMachine):
     @rule(fails=st.sampled_from([False, False, True]))
     def go_on_moving(self, fails: bool) -> None:
         token = next(one.token for _key, one in sorted(self.world.volumes.items()) if one.token)
+        self.go_on_moving_with(token, fails)
+
+    def go_on_moving_with(self, token: str, fails: bool) -> None:
         group = [one for one in self.world.volumes.values() if one.token == token]
         users, source, target = self.users(), group[0].machine, group[0].target
         has_grown = any(other not in group for one in group for other in users.group(one))
         origin = group[0].origin
-        has_data = target in self.copies if origin == STANDBY else origin or all(map(self.is_current, group))
+        has_data = target in self.copies if origin else all(map(self.is_current, group))
         if fails or has_grown or not has_data or any((target, one.name) in self.world.volumes for one in group):
             self.end_moves(group)
         elif not group[0].stopped:
@@ -322,7 +477,7 @@ class Histories(RuleBasedStateMachine):
                     self.newest[old.name] = self.recovered(old)
                 # the old copy stays, as that of a folder does
                 rows = self.newest[old.name] if origin else self.disks[source].get(old.name, Stored()).rows
-                self.disks[target][old.name] = Stored(rows, new.generation)
+                self.disks[target][old.name] = Stored(rows, confirm_marker(None, new.identity))
 
     @invariant()
     def no_unit_has_other_data(self) -> None:

@@ -59,6 +59,7 @@ class StandbyNeeds:
 
     :ivar snapshot: the name of its copy; "" for a machine that has none yet
     :ivar paths: devices, files and folders of the machine
+    :ivar other_images: of services that may come there too, and for which a failover does not wait
     """
 
     application: str
@@ -68,6 +69,7 @@ class StandbyNeeds:
     paths: tuple[str, ...] = ()
     containers: tuple[str, ...] = ()
     ports: tuple[Claim, ...] = ()
+    other_images: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -77,6 +79,7 @@ class StandbyReport:
     has_copy: bool = True
     missing_images: tuple[str, ...] = ()
     obstacle: str = ""
+    missing_other_images: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

@@ -69,6 +69,9 @@ class Volume:
     :ivar label: what such a copy shares with the others of the same moment, such as ``aside-TIME``
     :ivar restored: the title of the copy that it was last restored from, or ""
     :ivar undone: the migrations that these data lack as they went back in time, each with its unit's revision then
+    :ivar recovered: whether the record was made again from its machine's note, so that the data may be newer than
+        what etcd knows of their application
+    :ivar disposable: whether a verification has made it for its clone
     """
 
     name: str
@@ -94,6 +97,8 @@ class Volume:
     label: str = ""
     restored: str = ""
     undone: Mapping[str, int] = field(default_factory=dict)
+    recovered: bool = False
+    disposable: bool = False
 
     @property
     def key(self) -> tuple[str, str]:
@@ -102,7 +107,17 @@ class Volume:
     @property
     def identity(self) -> Volume:
         """The part of the record that its machine keeps beside the data, and from which it can be made again."""
-        lasting = ("application", "generation", "previous", "kept_until", "id", "copy_of", "label", "restored")
+        lasting = (
+            "application",
+            "generation",
+            "previous",
+            "kept_until",
+            "id",
+            "copy_of",
+            "label",
+            "restored",
+            "disposable",
+        )
         return Volume(self.name, self.machine, used=True, **{name: getattr(self, name) for name in lasting})
 
 
@@ -192,8 +207,13 @@ class StoredSnapshot:
 
     def list_orphans(self, volumes: Iterable[Volume]) -> list[str]:
         """Return the names of the volumes in a standby copy that none of these records continues."""
-        ids = {"", *(one.id for one in volumes)}
+        ids = {"", *(one.id for one in volumes if not self.is_ahead_of(one))}
         return sorted(name for name in self.generations if self.is_copy and self.ids.get(name, "") not in ids)
+
+    def is_ahead_of(self, volume: Volume) -> bool:
+        """Whether it has a volume from after a move of which the record does not know, as etcd has gone back."""
+        is_same = bool(volume.id) and self.ids.get(volume.name) == volume.id
+        return is_same and self.generations.get(volume.name, 0) + (self.source != volume.machine) > volume.generation
 
     def can_replace(self, group: Sequence[Volume]) -> bool:
         """Whether it has all of these volumes that have had data."""

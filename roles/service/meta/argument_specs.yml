@@ -220,56 +220,12 @@ argument_specs:
           one.
         type: list
         elements: str
-      backup:
+      dump:
         description: >-
-          Where, when and how its volumes are backed up with restic. Each replica has a repository of its own below
-          C(target), which is created if missing.
-        type: dict
-        options:
-          target:
-            description: >-
-              Folder for repositories, in any form that restic supports, such as V(s3:https://HOST/BUCKET/shop),
-              V(sftp:USER@HOST:/srv/backups) or V(rest:https://HOST/shop). A path has to be the same storage on all
-              machines.
-            type: str
-            required: true
-          password:
-            description: >-
-              Password of the repositories. Keep it elsewhere, too; without it nobody can read them.
-            type: str
-            required: true
-            no_log: true
-          environment:
-            description: >-
-              What restic needs to reach them, such as C(AWS_ACCESS_KEY_ID). It is kept like C(files).
-            type: dict
-          times:
-            description: >-
-              A systemd calendar event, such as V(hourly) or V(*-*-* 03:30:00). Another backup is made a minute after a
-              replica arrives on a machine.
-            type: str
-            default: "daily"
-          before:
-            description: >-
-              Shell command to run in the container before each backup, such as a database dump.
-            type: str
-          copies:
-            description: >-
-              Maps volume folders to the folders, in another volume, to which C(before) copies them. The copy is backed
-              up instead of the folder. Databases need this, because their files change during a backup.
-            type: dict
-          keep:
-            description: >-
-              How far back it can be restored, such as V(48h), V(30d) or V(8w). Older backups are removed, but for the
-              newest of them. V(forever) removes none, as an append-only target requires.
-            type: str
-            default: "14d"
-          restore:
-            description: >-
-              Whether a replica that starts without its data, or with older data, restores the newest backup first. It
-              then moves to another machine when its own dies, and loses what was written since that backup.
-            type: bool
-            default: false
+          How backups read its database while it runs. V(postgres) takes a base backup of PostgreSQL. Otherwise it maps
+          a folder to a shell command in the container that prints a tar archive, which is saved in place of the
+          folder's files.
+        type: raw
       standby:
         description: >-
           Interval, such as V(1m) or V(30s), at which all volumes of the deployment are copied to another machine. When
@@ -352,9 +308,8 @@ argument_specs:
             type: int
           sticky:
             description: >-
-              Whether a replica waits for its machine instead of moving. That is the default for one with volumes,
-              unless its C(backup) has C(restore). With V(false) it starts elsewhere without its data when its machine
-              is lost or drained.
+              Whether a replica waits for its machine instead of moving. That is the default for one with volumes. With
+              V(false) it starts elsewhere without its data when its machine is lost or drained.
             type: bool
           single:
             description: >-
@@ -618,6 +573,66 @@ argument_specs:
             description: >-
               Variables of that script, such as a token.
             type: dict
+  service_backup:
+    short_description: Keys of service_backup
+    description: >-
+      Where and when all data of the application are backed up, with restic. Tasks cannot include this entry point.
+    options:
+      target:
+        description: >-
+          Where the repository C(TARGET/APPLICATION) is, or is created, in any form that restic supports, such as
+          V(s3:https://HOST/BUCKET), V(sftp:USER@HOST:/srv/backups) or V(rest:https://HOST). A path has to be the same
+          storage on all machines.
+        type: str
+        required: true
+      password:
+        description: >-
+          Password of the repository. Keep it elsewhere, too; without it nobody can read the backups.
+        type: str
+        required: true
+        no_log: true
+      environment:
+        description: >-
+          What restic needs to reach it, such as C(AWS_ACCESS_KEY_ID). It is encrypted in the cluster.
+        type: dict
+      times:
+        description: >-
+          A systemd calendar event, such as V(hourly) or V(03:30 Europe/Berlin); in UTC unless it names a zone.
+        type: str
+        default: "daily"
+      keep:
+        description: >-
+          How far back it can be restored, such as V(48h), V(30d) or V(8w). Older backups are removed, but for the
+          newest of them. V(forever) removes none, as an append-only target requires.
+        type: str
+        default: "14d"
+      stop:
+        description: >-
+          Whether the services stop for a backup, so that it is from one moment. That is the default unless there is a
+          C(standby), whose snapshots do the same, or a C(dump). With V(false) files are read while they change, which
+          ruins the backup of a database.
+        type: bool
+  service_verify:
+    short_description: Keys of service_verify
+    description: >-
+      How and when the standby copy and the newest backup are verified, by starting a clone of each. Tasks cannot
+      include this entry point.
+    options:
+      times:
+        description: >-
+          A systemd calendar event, such as V(weekly); in UTC unless it names a zone. Without it only C(flotilla verify)
+          does so.
+        type: str
+      check:
+        description: >-
+          Maps services to a shell command, which runs in the clone's container once all are up, and must exit with 0.
+        type: dict
+      allow:
+        description: >-
+          What the clone may use although its source or others do: V(internet), V(devices), V(socket), V(host-network),
+          a path of the machine, or the name of a volume, network or service.
+        type: list
+        elements: str
   # end of keys
   packages:
     short_description: Install the packages that services need

@@ -37,7 +37,7 @@ from ..common.data_calls import (
 from ..common.image_names import kept_name
 from ..common.unit.claim import Claim
 from ..common.unit.records import SYSTEM_FOLDERS
-from ..common.volumes import UNRECORDED, VOLUME_NAME, Marker, is_folder, is_old_copy
+from ..common.volumes import UNRECORDED, VOLUME_NAME, Marker, is_folder, is_old_copy, size_text
 from . import pool
 from .foreign_containers import is_foreign
 from .images import images
@@ -46,6 +46,8 @@ from .storage import FOLDER_MARKERS, Storage, inspect_containers
 
 #: Seconds for the sizes of all volumes together.
 MEASURE_SECONDS = 30
+#: Bytes without which a service could not run in the pool. It may use the reserve that copies leave.
+LEAST_FREE = 128 << 20
 _ANONYMOUS = re.compile("[0-9a-f]{64}")
 
 Json = Mapping[str, Any]
@@ -106,7 +108,8 @@ def _judge_pool() -> str:
     """Return why the pool could not take a service's writes, or "". On a disk that hangs, this hangs."""
     try:
         pool.mount()
-        pool.require_room(pool.POOL)
+        if (free := pool.free_bytes()) < LEAST_FREE:
+            return f"has {size_text(free)} free in {pool.POOL}: make room"
         with tempfile.TemporaryFile(dir=pool.POOL, buffering=0) as probe:
             probe.write(b"probe")
             os.fsync(probe.fileno())
@@ -133,7 +136,7 @@ def _find_obstacles(needs: StandbyNeeds, containers: Sequence[Json], volumes: Se
 
 def check_standbys(call: CheckStandbys) -> dict[str, StandbyReport]:
     """Return by application what this machine lacks for a failover."""
-    wanted = sorted({name for one in call.needs for name in one.images})
+    wanted = sorted({name for one in call.needs for name in (*one.images, *one.other_images)})
     having = images(sorted(set(map(kept_name, wanted))))
     missing = [name for name in wanted if kept_name(name) not in having and not images([name])]
     copies = {(one.content.application, one.content.name) for one in pool.read_snapshots()}
@@ -145,6 +148,7 @@ def check_standbys(call: CheckStandbys) -> dict[str, StandbyReport]:
             (one.application, one.snapshot) in copies,
             tuple(name for name in one.images if name in missing),
             of_pool or next(_find_obstacles(one, containers, volumes), ""),
+            tuple(name for name in one.other_images if name in missing),
         )
         for one in call.needs
     }

@@ -30,7 +30,7 @@ from typing import Any
 from ..client.errors import CtlError
 from ..common import machine_requests as requests
 from ..common.machine_requests import VolumeReport, VolumeTask
-from ..common.volumes import Marker, StoredSnapshot, format_aside_label, is_folder, size_text
+from ..common.volumes import Marker, StoredSnapshot, Volume, format_aside_label, is_folder, size_text
 from . import pool, volume_tasks
 from .programs import mesh_address, output, reason
 from .storage import Storage, StorageWithoutEngine
@@ -244,10 +244,20 @@ def _accept(task: VolumeTask) -> tuple[socket.socket, dict[str, Any]]:
             connection.close()
 
 
+def _require_known(task: VolumeTask) -> None:
+    """Raise CtlError if the newest copy here is of later data than the task's, and the cluster has no record of it."""
+    new = task.content or StoredSnapshot(task.name, "")
+    volumes = [Volume(name, new.source, generation=new.generations[name], id=one) for name, one in new.ids.items()]
+    for own in (one.content for one in pool.read_snapshots(task.name)[-1:]):
+        if own.name not in task.keep and any(map(own.is_ahead_of, volumes)):
+            raise CtlError("has a copy of later data, which the cluster has yet to list: run 'flotilla volume ls'")
+
+
 def receive_snapshot(task: VolumeTask) -> VolumeReport:
     """Take the snapshot that another machine sends, and have it on the disk. What arrives in part is removed."""
     with _alone(task.name) as lock:
         # after a restore of etcd the newest one has no record, and may be the last copy
+        _require_known(task)
         _prune(task, spare_newest=True)
         own, folder = [one.content.name for one in pool.read_snapshots(task.name)], pool.folder_of(task.name)
         room = pool.measure_room(folder)

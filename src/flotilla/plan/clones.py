@@ -58,6 +58,10 @@ def prepare(deploy: Deploy, state: ClusterState, now: float) -> Deploy:
     if deploy.clone and unused:
         kinds = f"{', '.join(PERMISSIONS)}, a path, or the name of a volume, network or service"
         raise PlanError(f"no service has {unused[0]}, which the clone is allowed: give {kinds}")
+    networks = {net for one in deployment.services for net in one.networks}.difference(clone.allow)
+    used = (net for other in state.other_networks.values() for one in other.services for net in one.networks)
+    if not stored and (shared := networks.intersection(used)):
+        raise PlanError(f"the name {name} is in use, by the network {min(shared)}: choose another")
     if not clone.verification and (errors := validate(deployment, now)):
         raise PlanError(*errors)
     return replace(deploy, deployment=deployment, clone=clone)
@@ -146,7 +150,7 @@ def complete_plan(plan: ReleasePlan, clone: Clone, seed: RestorePlan, state: Clu
     return replace(
         plan,
         release=replace(plan.release, seed=replace(seed, lines=())),
-        volumes=(*(one.volume for one in seed.volumes), *plan.volumes),
+        volumes=(*(replace(one.volume, disposable=bool(clone.verification)) for one in seed.volumes), *plan.volumes),
         changes=(*plan.changes, *[Change("(clone)", UPDATE)] * has_changed),
         warnings=(*plan.warnings, *seed.lines),
         clone=clone,

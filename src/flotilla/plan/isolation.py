@@ -52,7 +52,7 @@ def name_service(name: str, application: str, other: str) -> str:
 def _list_privileges(config: ContainerConfig) -> Iterator[tuple[str, str]]:
     """Yield each permission that a container needs, with the reason."""
     capabilities = {one.upper().removeprefix("CAP_") for one in config.cap_add}
-    if config.devices or config.gpus or config.device_cgroup_rules:
+    if config.devices or config.gpus or config.device_cgroup_rules or config.runtime == "nvidia":
         yield DEVICES, "has a device of its machine"
     if config.privileged or capabilities & _POWERFUL or "host" in (config.pid, config.ipc):
         yield DEVICES, "is privileged, or in a namespace of its machine"
@@ -137,6 +137,9 @@ class _Isolation:
             ports=(),
             container_name=None,
             mac_address=None,
+            # the engine sends logs from outside the closed networks
+            log_driver=None,
+            log_options={},
         )
 
     def _isolate_network(self, service: Service) -> Service:
@@ -161,6 +164,9 @@ class _Isolation:
         peer = next((one for one in self.services.values() if one.unit("1") == limits.machine_of), None)
         beside = replace(peer, name=self._rename(peer.name), is_global=False).unit("1") if peer else ""
         needs_one = self._clone.verification and service.replicas and not own_data(service)
+        # with a standby all replicas are on one machine, and have the same data
+        has_shared_data = (service.replicas or 1) > 1 and any(one.standby for one in self._given.services)
+        shared = [*service.concurrent_volumes, *(one for one in own_data(service) if has_shared_data)]
         return replace(
             self._isolate_network(service),
             name=self._rename(service.name),
@@ -170,7 +176,7 @@ class _Isolation:
             arguments=(),
             volumes=(),
             external_volumes=tuple(one.source for one in config.volumes if one.source in self.allowed),
-            concurrent_volumes=tuple(self._rename_volume(posixpath.normpath(v)) for v in service.concurrent_volumes),
+            concurrent_volumes=tuple(self._rename_volume(posixpath.normpath(v)) for v in dict.fromkeys(shared)),
             project_files=tuple(
                 replace(f, volume=f.volume and self._rename_volume(f.volume)) for f in service.project_files
             ),
@@ -223,6 +229,11 @@ def isolate(deployment: Deployment, name: str, clone: Clone) -> tuple[Deployment
     isolation = _Isolation(deployment, name, clone)
     services = [*map(isolation.isolate_service, isolation.services.values())]
     proxies = isolation.build_proxies() if clone.host else []
+    data = {one for service in deployment.services for one in own_data(service)}
+    if clone.verification and (own := data.intersection(clone.allow)):
+        isolation.errors.append(
+            f"verify.allow has {min(own)}, so these data would be used and not their copy: remove it"
+        )
     if isolation.errors:
         raise PlanError(*dict.fromkeys(isolation.errors))
     unused = sorted({*clone.allow} - isolation.allowed - {*PERMISSIONS})

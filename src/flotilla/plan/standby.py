@@ -25,10 +25,11 @@ _USUAL = re.compile(r"/|/(bin|lib|lib64|proc|sbin|sys|usr)|/etc/(localtime|timez
 def list_machine_paths(service: Service, required_only: bool = False) -> list[str]:
     """Return the devices, files and folders of the machine that a service uses.
 
-    :param required_only: whether to leave out the writable folders, which the engine creates
+    :param required_only: whether to leave out the writable folders, which the engine creates, and the usual paths
     """
     config = service.config
-    mounts = (one.source for one in config.volumes if one.read_only or one.must_exist or not required_only)
+    required = (one for one in config.volumes if one.must_exist or (one.read_only and not _USUAL.fullmatch(one.source)))
+    mounts = (one.source for one in (required if required_only else config.volumes))
     paths = {*mounts, *(one.source for one in config.devices), *config.env_file}
     return sorted(one for one in paths if is_folder(one) and not one.startswith(f"{FILES}/"))
 

@@ -58,9 +58,8 @@ def _list_calls(run: Run) -> dict[str, SaveVolumes]:
     for machine in sorted({one.machine for one in data}):
         own = [one for one in data if one.machine == machine]
         if run.image.is_gone(machine):
-            raise WorkError(
-                f"{run.image.host_name(machine)} is not present: switch it on, or {advise_on_loss(own[0].name, run.name)}"
-            )
+            hint = f"switch it on, or {advise_on_loss(own[0].name, run.name)}"
+            raise WorkError(f"{run.image.host_name(machine)} is not present: {hint}")
         # the services of other applications go on writing
         alone = (one.name for one in own if all(users.units[name].application == run.name for name in users.of([one])))
         method, volumes = choose_method(run.deployment), tuple(replace(one.identity, used=one.used) for one in own)

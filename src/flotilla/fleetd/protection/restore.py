@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable
 from dataclasses import replace
 
-from ...common.data_calls import DiscardStaged, InstallVolumes, StageVolumes
+from ...common.data_calls import InstallVolumes, StageVolumes
 from ...common.machine_requests import Call
 from ...common.protection import COMMITTED, RESTORE, STAGED, RestorePlan
 from ...common.volumes import BACKUP, advise_on_loss, format_aside_label
@@ -102,13 +102,6 @@ async def _exchange(run: Run, plan: RestorePlan, label: str) -> None:
             return
 
 
-async def _discard(run: Run, plan: RestorePlan) -> None:
-    try:
-        await _ask_all(run, plan, DiscardStaged)
-    except WorkError as error:
-        log.warning("a restore of %s may have left staged data, which the next one removes: %s", run.name, error)
-
-
 async def restore(run: Run) -> None:
     """Give volumes the data of the operation's plan, and set aside what they have."""
     plan, label = run.operation.plan, format_aside_label(run.operation.begun)
@@ -119,7 +112,7 @@ async def restore(run: Run) -> None:
         try:
             await _prepare(run, plan, label)
         except (WorkError, RefusedError) as error:
-            await _discard(run, plan)
+            await run.leader.discard(plan)
             raise WorkError(f"{error}. Nothing was replaced.") from None
     await _exchange(run, plan, label)
     result = [f"{', '.join(sorted({one.volume.name for one in plan.volumes}))}: now with the data of {plan.title}."]

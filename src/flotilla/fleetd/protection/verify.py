@@ -9,24 +9,28 @@ from __future__ import annotations
 import json
 import secrets
 import time
+from collections.abc import Iterator
 from dataclasses import replace
 
 from ...client.errors import VersionError
 from ...common.data_calls import HashSnapshot
 from ...common.machine_requests import RUN_COMMAND, VolumeTask
 from ...common.protection import CHECK, Operation, RestorePlan
-from ...common.releases import Application, Clone
+from ...common.releases import ROLLED_BACK, Application, Clone
 from ...common.volumes import BACKUP, STANDBY, StoredSnapshot, Verification
+from ...plan.data import own_data
 from ...plan.errors import PlanError
 from ...plan.isolation import name_service
+from ...plan.render.replica import build_spec
+from ...spec.deployment import Deployment
 from ...spec.protection import VerifySettings
 from ...spec.request import Deploy, Policy, ReleaseRequest
 from ..cluster.files import FileError
 from ..releases.admission import Admission
-from ..releases.clones import list_copies
+from ..releases.clones import list_copies, remove_data
 from ..releases.observe import find_exit
 from ..releases.store import ConflictError
-from ..volumes.leader import WorkError, run_together
+from ..volumes.leader import WorkError, read_current, run_together
 from ..volumes.readiness import Readiness
 from ..volumes.status import judge_placement
 from ..volumes.users import Users
@@ -73,6 +77,10 @@ async def _clear(run: Run, admission: Admission) -> None:
         await run.wait_until(lambda: (one := find()) is None or not one.active)
     if find():
         raise UntriedError(f"its clone is left: remove it with 'flotilla -p {name_clone(run.name)} down'")
+    left = (one for one in run.image.volumes.values() if one.application == name_clone(run.name))
+    # their machine was away when the clone went
+    if any(one.disposable for one in left) and name_clone(run.name) not in run.image.applications:
+        await remove_data(run.leader, name_clone(run.name))
 
 
 async def _compare(run: Run, copy: StoredSnapshot) -> None:
@@ -101,7 +109,7 @@ async def _read_standby(run: Run) -> None:
     lacking = [*["its copy"] * (not report.has_copy), *(f"the image {name}" for name in report.missing_images)]
     if report.obstacle or lacking:
         why = report.obstacle or f"lacks {lacking[0]}: verify again when the cluster has brought it back"
-        raise WorkError(f"its standby machine {run.image.host_name(own.copy.machine)} {why}")
+        raise UntriedError(f"its standby machine {run.image.host_name(own.copy.machine)} {why}")
     await _compare(run, run.leader.snapshot(own.copy.machine, run.name))
 
 
@@ -124,6 +132,8 @@ async def _start_clone(run: Run, admission: Admission, copy: RestorePlan) -> Non
     await run.wait_until(lambda: not run.image.applications.get(name, Application(name)).active)
     if (status := run.image.applications.get(name, Application(name)).latest) is None:
         raise UntriedError("its clone was removed meanwhile: verify again")
+    if status.state == ROLLED_BACK and copy.origin == STANDBY:  # it has not got its snapshot, as in a full pool
+        raise UntriedError(status.message)
     if status.has_failed:
         raise WorkError("\n  ".join([f"{copy.title} does not start: {status.message}", *status.logs[-5:]]))
     running = {
@@ -156,6 +166,14 @@ async def _run_checks(run: Run, copy: RestorePlan) -> None:
             raise WorkError(f"the check of {service} fails on {copy.title} ({error}): {hint}") from None
 
 
+def _describe_success(deployment: Deployment, copy: RestorePlan) -> Iterator[str]:
+    checks = (deployment.verify or VerifySettings()).check
+    yield f"Verified {copy.title}: all services have come up on it{', and its checks have passed' * bool(checks)}."
+    for one in deployment.services:
+        if own_data(one) and not (checks or one.ends or one.health or build_spec(one).ready_ports):
+            yield f"{one.name} has only had to run for {MONITOR_SECONDS} s: give it a healthcheck, or set verify.check."
+
+
 async def verify(run: Run, admission: Admission, origin: str) -> None:
     """Verify an application's STANDBY or newest BACKUP, and record the result."""
     await _clear(run, admission)
@@ -163,19 +181,29 @@ async def verify(run: Run, admission: Admission, origin: str) -> None:
     if (copy := list_copies(run.image, run.deployment).get(origin)) is None or not copy.volumes:
         hint = f"run 'flotilla -p {run.name} backup'" if origin == BACKUP else "see 'flotilla volume ls'"
         raise UntriedError(f"{run.name} has no {'backup' if origin == BACKUP else 'standby copy'} to start: {hint}")
+    names = {one.source.name for one in copy.volumes}
+    if new := [
+        one.name
+        for one in Users(run.image).list_data(run.name)
+        if origin == BACKUP and one.used and one.name not in names
+    ]:
+        raise UntriedError(f"{copy.title} lacks {new[0]}: run 'flotilla -p {run.name} backup'")
     place = copy.machines[0] if origin == STANDBY else run.record.repository
     result = Verification(0, "", place, tuple(one.source.id for one in copy.volumes))
+    present = [*run.image.presence]
     try:
         await (_read_standby if origin == STANDBY else _read_repository)(run)
         await _start_clone(run, admission, copy)
         await _run_checks(run, copy)
+        release, _deployment = await read_current(run.leader.etcd, run.image, name_clone(run.name))
+        result = replace(result, ids=tuple(one.source.id for one in release.seed.volumes))
     except UntriedError:
         raise
     except WorkError as error:
+        if run.leader.lost(*present):
+            raise
         result = replace(result, error=str(error))
     result = replace(result, time=time.time())
     await run.change(lambda record: replace(record, verified={**record.verified, origin: result}))
-    checks = ", and its checks have passed" if run.deployment.verify and run.deployment.verify.check else ""
-    said = f"Verified {copy.title}: all services have come up on it{checks}."
-    await run.note(error=result.error, result=() if result.error else (said,))
+    await run.note(error=result.error, result=() if result.error else tuple(_describe_success(run.deployment, copy)))
     await _clear(run, admission)

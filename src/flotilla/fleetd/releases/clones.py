@@ -60,12 +60,15 @@ def choose_copy(image: Image, source: Deployment) -> RestorePlan:
 async def remove_data(leader: Leader, clone: str) -> None:
     """Remove the volumes and the keys in etcd of a clone whose units are gone. Raises EtcdError.
 
-    A volume that cannot be removed stays in ``volume ls``.
+    A volume that cannot be removed stays in ``volume ls``. So does one that may be of a later application with the
+    clone's name, as a restore of etcd has brought the clone back.
     """
     store, prefix = VolumeStore(leader.etcd, leader.engine.keys, leader.ask), f"{APPLICATION_KEYS}{clone}/"
-    for volume in [one for one in leader.engine.image.volumes.values() if one.application == clone]:
+    machines = {one.machine for one in leader.engine.image.volumes.values() if one.application == clone}
+    failures = await store.take_inventory(machines) if machines else {}
+    for volume in [one for one in (await store.read_image(["volume"])).volumes.values() if one.application == clone]:
         try:
-            if not is_folder(volume.name):
+            if volume.disposable or not (is_folder(volume.name) or volume.recovered or failures.get(volume.machine)):
                 await store.remove(*volume.key)
         except RefusedError as error:
             log.warning("the clone %s leaves %s behind: %s", clone, volume.name, error)

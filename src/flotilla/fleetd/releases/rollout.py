@@ -222,6 +222,7 @@ class Phase:
             text = with_names(self._engine.image, failure.text)
             return await self._end(FAILED, message=f"{self._status.message}. The rollback failed too: {text}")
         if release.seed.volumes:
+            await self._leader.discard(release.seed)
             await clones.remove_data(self._leader, self._name)
         keys = self._store.keys
         removed = [keys.release(self._name, self._status.number), *map(keys.file, release.remove_files_on_undo)]

@@ -84,7 +84,12 @@ def _correct_record(record: Volume, found: FoundVolume | None) -> Volume:
     marker, record = found.marker, replace(record, size=found.size or record.size)
     if marker and marker.complete and marker.record and marker.record.id not in ("", record.id):
         return replace(
-            marker.record, machine=record.machine, name=record.name, size=record.size, leftovers=record.leftovers
+            marker.record,
+            machine=record.machine,
+            name=record.name,
+            size=record.size,
+            leftovers=record.leftovers,
+            recovered=True,
         )
     if marker and (marker.generation < record.generation or not marker.complete):
         return replace(record, missing=True)
@@ -133,7 +138,7 @@ class _Reconciler:
         if (record := next((one for one in namesakes if one.id == own.id), None)) is None:
             # a service that has gone on without these data must not be drawn back to them
             is_free = not self._users.of(namesakes) and own.key not in image.found
-            self.result.new += [own] * is_free
+            self.result.new += [replace(own, recovered=True)] * is_free
             return is_free
         has_new_id = noted.machine == record.machine and image.is_gone(record.machine)  # its disk was kept
         if own.generation > record.generation or (own.generation == record.generation and has_new_id):
@@ -162,8 +167,10 @@ class _Reconciler:
         for application in {*records, *(one.application for one in snapshots)}.difference(self._changed):
             record = records.get(application)
             having = {one.name: one for one in snapshots if one.application == application}
-            if having and not (record and record.name in having):
-                newest = replace(having[max(having)], machine=self._machine, obstacle=UNCHECKED)
+            newest = replace(having[max(having)], machine=self._machine, obstacle=UNCHECKED) if having else None
+            if newest and any(map(newest.is_ahead_of, self._image.volumes.values())):
+                having = {newest.name: newest}
+            if newest and not (record and record.name in having):
                 self.result.snapshots.append(replace(newest, late=newest.is_copy))
             elif not having and record and record.name:
                 self.result.snapshots.append(StoredSnapshot(application, self._machine, error=record.error))

@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 
 from ... import etcd as e
 from ...client.errors import VersionError
-from ...common.data_calls import InstallVolumes, StageVolumes
+from ...common.data_calls import DiscardStaged, InstallVolumes, StageVolumes
 from ...common.machine_calls import RunVolumeTasks
 from ...common.machine_requests import (
     DROP_SNAPSHOTS,
@@ -147,8 +147,19 @@ class Leader:
         """Make a plan's volumes, which nothing uses yet."""
         parts, label = {one: plan.select(one) for one in plan.machines}, format_aside_label(time.time())
         await run_together(
-            *(self.request(one, StageVolumes(own), InstallVolumes(own, token, label)) for one, own in parts.items())
+            *(
+                self.request(one, StageVolumes(own), InstallVolumes(own, token, label), DiscardStaged(own))
+                for one, own in parts.items()
+            )
         )
+
+    async def discard(self, plan: RestorePlan) -> None:
+        """Remove what was staged for a plan, on the machines that answer."""
+        for machine in plan.machines:
+            try:
+                await self.call(machine, DiscardStaged(plan.select(machine)))
+            except WorkError as error:
+                log.warning("staged data of %s are left: %s", plan.application, error)
 
     async def amend(self, key: tuple[str, str], change: Callable[[StoredSnapshot], StoredSnapshot]) -> None:
         """Change the record of a snapshot as it is now, if there is one; return when the engine knows of it."""

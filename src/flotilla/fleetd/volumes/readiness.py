@@ -29,14 +29,17 @@ CHECK_SECONDS = 25.0
 def list_needs(own: Protected, users: Users, deployment: Deployment, snapshot: str) -> StandbyNeeds:
     """Return what a machine needs for an application's failover. Other services may die with the data's machine too."""
     units = [users.units[name] for name in users.of(own.volumes)]
-    services = ((one.name, service) for one in units if (service := deployment.service(one.mark("Service"))))
+    services = [(one.name, service) for one in units if (service := deployment.service(one.mark("Service")))]
     paths = {expand(path, name) for name, one in services for path in list_machine_paths(one, required_only=True)}
-    moving = (one for one in deployment.services if not one.is_global and one.replicas != 0)
+    images = {one.pinned_image or one.image for _name, one in services if not one.schedule}
+    free = (one for one in deployment.services if not (one.is_global or one.constraints.machine_id))
+    others = {one.pinned_image or one.image for one in free if one.replicas != 0}
     return StandbyNeeds(
         own.application,
         snapshot,
         volumes=tuple(one.name for one in own.volumes),
-        images=tuple(sorted({one.pinned_image or one.image for one in moving})),
+        images=tuple(sorted(images)),
+        other_images=tuple(sorted(others - images)),
         paths=tuple(sorted(path for path in paths if "%" not in path)),
         containers=tuple(expand(one.claims.container, one.name) for one in units),
         ports=tuple(port for one in units for port in one.claims.ports),
@@ -76,13 +79,15 @@ class Readiness:
         except WorkError as error:
             return {own.application: StandbyReport(obstacle=f"cannot be checked: {error}") for own in protected}
 
-    def _explain(self, machine: str, report: StandbyReport) -> str:
+    def _explain_images(self, machine: str, names: Sequence[str]) -> str:
+        errors = ((name, self._image_errors.get((machine, name))) for name in names)
+        return next((f"lacks the image {name} ({why}): deploy again" for name, why in errors if why), "")
+
+    def find_obstacle(self, machine: str, report: StandbyReport) -> str:
+        """Return why a machine could not take a failover, or ""; UNCHECKED until it has tried to get its images."""
         if report.obstacle or not report.missing_images:
             return report.obstacle
-        for name in report.missing_images:
-            if why := self._image_errors.get((machine, name)):
-                return f"lacks the image {name} ({why}): deploy again"
-        return UNCHECKED  # until it has tried to get them
+        return self._explain_images(machine, report.missing_images) or UNCHECKED
 
     async def check(self, machine: str) -> None:
         """Record for each standby copy on a machine whether it could take a failover."""
@@ -93,10 +98,14 @@ class Readiness:
             return
         warnings = [judge_placement(*pair, users, image) or judge_surroundings(*pair, image) for pair in copies]
         reports = await self.ask(machine, [own for own, _copy in copies], users)
-        self.missing_images[machine] = tuple(sorted({name for one in reports.values() for name in one.missing_images}))
+        self.missing_images[machine] = tuple(
+            sorted({name for one in reports.values() for name in (*one.missing_images, *one.missing_other_images)})
+        )
         for (own, copy), warning in zip(copies, warnings, strict=True):
-            report = replace(reports[own.application], obstacle=self._explain(machine, reports[own.application]))
-            await self._leader.amend(copy.key, partial(apply_report, copy, report, warning))
+            report = replace(reports[own.application], obstacle=self.find_obstacle(machine, reports[own.application]))
+            lack = self._explain_images(machine, report.missing_other_images)
+            lack = lack and f"its standby machine {image.host_name(machine)} {lack}"
+            await self._leader.amend(copy.key, partial(apply_report, copy, report, warning or lack))
 
     async def provide_images(self, machine: str) -> None:
         """Bring a standby machine the images that it lacks, so that a failover needs no registry, and check again."""

@@ -112,7 +112,7 @@ def needless(users: Users, image: Image) -> Iterator[StoredSnapshot]:
             if is_empty or (is_given_up and not image.is_gone(one.source)):
                 yield one
             continue
-        needed = (own.machine, own.copy.machine) if own.copy else ()
+        needed = (own.machine, own.copy.machine) if own.copy and own.copy.is_fit else ()
         if needed and one.machine not in needed and not any(map(image.is_gone, needed)):
             yield one
 
@@ -167,7 +167,8 @@ class Standbys:
         for machine in ranked[:CANDIDATES] if ranked[1:] else ():
             if copy and machine == copy.machine and copy.obstacle in ("", UNCHECKED):
                 return machine
-            if not (await self._readiness.ask(machine, [own], users))[name].obstacle:
+            report = (await self._readiness.ask(machine, [own], users))[name]
+            if self._readiness.find_obstacle(machine, report) in ("", UNCHECKED):
                 return machine
         return ranked[0]
 

@@ -31,6 +31,7 @@ from ...common.volumes import (
     OLD,
     OLD_COPY_SECONDS,
     STANDBY,
+    UNCHECKED,
     MovePlan,
     MoveRequest,
     StoredSnapshot,
@@ -101,6 +102,7 @@ def merge_record(known: Volume | None, volume: Volume) -> Volume:
         kept_until=volume.kept_until,
         copy_of=volume.copy_of,
         label=volume.label,
+        disposable=volume.disposable,
     )
 
 
@@ -308,7 +310,8 @@ class VolumeStore:
                 if (
                     own.copy
                     and own.copy.is_of(own.volumes)
-                    and not (own.copy.obstacle or image.is_gone(own.copy.machine))
+                    and own.copy.obstacle in ("", UNCHECKED)
+                    and not image.is_gone(own.copy.machine)
                 ):
                     records = moving(users.plan_move(own.volumes[0], own.copy.machine), stopped=True)
                     if await write_records(self._etcd, image, records):
