@@ -27,7 +27,7 @@ from support.wait import wait
 from flotilla.client.errors import CtlError
 from flotilla.common.machine_requests import COPY, DISCARD, RECEIVE, VolumeTask
 from flotilla.common.volumes import old_copy_name
-from flotilla.node import replica, snapshot_tasks, storage, volume_tasks
+from flotilla.node import inventory, snapshot_tasks, storage, volume_tasks
 from flotilla.node.storage import Marker, Storage
 
 PAGE, MIB = 8192, 1 << 20
@@ -196,4 +196,4 @@ def test_the_source_of_a_move_keeps_its_data_under_another_name(
         assert (report.name, report.exists, Storage("source").path) == (name, is_kept, None)
     if is_kept:
         assert (describe(Storage(name).folder), Storage(name).marker()) == (before, None)
-        assert replica.unsaved([], [f"{name} /v/old"], ()) == []
+        assert inventory.list_unsaved([], [{"Name": name, "Mountpoint": "/v/old"}], ()) == []

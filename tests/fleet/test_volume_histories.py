@@ -493,8 +493,22 @@ class Histories(RuleBasedStateMachine):
         assert not any(waiting.values()), waiting
 
 
-TestHistories = Histories.TestCase
-TestHistories.settings = settings(
+class StandbyHistories(Histories):
+    """Each release asks for a standby, and each history ends with a kill."""
+
+    deploy = drain = kill_a_machine_with_data = None
+
+    def submit(self, application: dict[str, tuple[list[str], int]], more: dict[str, Any]) -> None:
+        super().submit(application, {**more, "standby": "1m"})
+
+    def teardown(self) -> None:
+        super().teardown()
+        self.copy_and_back_up()
+        self.kill_where_a_standby_is_shown()
+
+
+TestHistories, TestStandbyHistories = Histories.TestCase, StandbyHistories.TestCase
+TestHistories.settings = TestStandbyHistories.settings = settings(
     max_examples=int(os.environ.get("HISTORIES", "60")),
     stateful_step_count=25,
     deadline=None,

@@ -38,7 +38,8 @@ def cluster(folder: Path, name: str) -> Iterator[Lab]:
 def writing(lab: Lab, host: str) -> Iterator[dict[str, float]]:
     """Insert rows on a host while the block runs, and until one more has been acknowledged.
 
-    The dictionary then has ``rows``, how many were ``lost``, over how many ``lost_seconds``, and the longest ``gap``.
+    The dictionary then has ``rows``, how many have ``failed`` and were ``lost``, over how many ``lost_seconds``, and
+    the longest ``gap``.
     """
     lab.on(host, f"rm -f /tmp/end; {PSQL} -c 'CREATE TABLE IF NOT EXISTS ledger (id bigint)'")
     command, result = [*lab.ssh(host), "timeout 240 python3 /usr/local/lib/writer.py /tmp/end"], dict[str, float]()

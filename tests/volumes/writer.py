@@ -32,14 +32,14 @@ def connect():
 def main(end: str) -> None:
     """Prints "open" after the first row. The file ends it once a row has been written after it."""
     extensions.set_wait_callback(wait)
-    cursor, acknowledged = None, {}
+    cursor, acknowledged, failed = None, {}, 0
     for row in itertools.count(time.time_ns()):
         is_last = os.path.exists(end)
         try:
             cursor = cursor or connect()
             cursor.execute("INSERT INTO ledger VALUES (%s)", [row])
         except psycopg2.Error:
-            cursor = None
+            cursor, failed = None, failed + 1
         else:
             if not acknowledged:
                 print("open", flush=True)
@@ -53,7 +53,15 @@ def main(end: str) -> None:
     gap = max(later - earlier for earlier, later in itertools.pairwise(acknowledged.values()))
     span = max(lost) - min(lost) if lost else 0
     print(
-        json.dumps({"rows": len(acknowledged), "lost": len(lost), "lost_seconds": round(span, 1), "gap": round(gap, 1)})
+        json.dumps(
+            {
+                "rows": len(acknowledged),
+                "failed": failed,
+                "lost": len(lost),
+                "lost_seconds": round(span, 1),
+                "gap": round(gap, 1),
+            }
+        )
     )
 
 

@@ -172,6 +172,7 @@ def roles(
     for item in own:
         item["permissions"] += [APPLICATIONS, *([UNITS] if units else [])]
     api = _role("fleet-api", normal, API)
+    api["permissions"].append({**APPLICATIONS, "access": "write"})  # it removes the keys of a clone
     api["permissions"].append(REBOOT)
     return [_role("fleet-engine", normal, ENGINE), api, *own]
 

@@ -160,6 +160,16 @@ def share_metadata(services: Sequence[Service]) -> list[Service]:
     return [found.get(service.name, service) for service in services]
 
 
+def _list_needed(own: Sequence[str], of_group: Iterable[Sequence[str]]) -> tuple[str, ...]:
+    """Return the data beside which a service's replica runs, given those of each service in its group.
+
+    It follows the first replica of another service, or that of its own number if they share a numbered volume.
+    """
+    numbered = {name for name in own if "%i" in name}
+    others = {name.replace("%i", "%i" if numbered & {*names} else "1") for names in of_group for name in names}
+    return outermost([*own, *(others - {name.replace("%i", "1") for name in numbered})])
+
+
 def with_data(services: Sequence[Service]) -> list[Service]:
     """Return the services with the data that decide their machine.
 
@@ -172,9 +182,7 @@ def with_data(services: Sequence[Service]) -> list[Service]:
         may_leave = all(given_up.issuperset(names) for names in own.values())
         of_singles = [name.replace("%i", "1") for one in group if one.constraints.single for name in own[one.name]]
         for service in group:
-            others = (name.replace("%i", "1") for key, names in own.items() if key != service.name for name in names)
-            numbered = {name.replace("%i", "1") for name in own[service.name] if "%i" in name}
-            data = outermost([*own[service.name], *(name for name in others if name not in numbered)])
+            data = _list_needed(own[service.name], own.values())
             is_alone = len(group) == 1 and not (
                 seconds or service.constraints.machine_id or service.constraints.machine_of
             )

@@ -11,7 +11,6 @@ volume is exchanged, so that after an interruption no service starts on a mixtur
 from __future__ import annotations
 
 import asyncio
-import logging
 import time
 from collections.abc import Callable
 from dataclasses import replace
@@ -30,7 +29,6 @@ from .requests import put_protection
 from .restore_plan import list_commit
 from .run import Run, list_running
 
-log = logging.getLogger(__name__)
 #: Of the exchange, whose answer may only have been lost.
 TRIES = 3
 
