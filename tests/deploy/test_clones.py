@@ -17,6 +17,7 @@ from flotilla.common.releases import Clone
 from flotilla.deploy.application import Application
 from flotilla.deploy.sources import Sources
 from flotilla.plan import clones
+from flotilla.plan.data import with_data
 from flotilla.plan.errors import PlanError
 from flotilla.spec.deployment import Deployment
 from flotilla.spec.request import Deploy
@@ -81,6 +82,7 @@ def test_it_has_its_own_of_all_that_the_file_names(files: Files) -> None:
     ("web", "word"),
     [
         ({"devices": ["/dev/ttyUSB0"]}, "devices"),
+        ({"runtime": "nvidia"}, "devices"),
         ({"privileged": True}, "devices"),
         ({"volumes": ["/var/run/docker.sock:/s:ro"]}, "socket"),
         ({"network_mode": "host"}, "host-network"),
@@ -115,3 +117,13 @@ def test_its_host_keeps_the_guards_and_takes_nothing_of_the_source(files: Files)
     assert proxy.floating is None
     with pytest.raises(PlanError, match="which service"):
         isolate(files, {"ports": ["127.0.0.1:80:80"]}, host="pr.example")
+
+
+def test_a_verification_never_gets_the_data_themselves(files: Files) -> None:
+    with pytest.raises(PlanError, match="these data would be used and not their copy"):
+        isolate(files, {"volumes": ["named:/a"]}, allow=("pgdata",), verification="token")
+
+
+def test_replicas_that_share_data_for_a_standby_share_them_in_the_clone(files: Files) -> None:
+    clone = isolate(files, {"volumes": ["plain:/a"], "deploy": {"replicas": 2}}, {"standby": "1m"})
+    assert [(one.data, one.separate_data) for one in with_data(clone.services)] == [(("preview_plain",), False)]

@@ -151,7 +151,7 @@ def fail_over(shop: Shop) -> None:
     if volume()["machine"] != THIRD:
         shop.flotilla("volume", "move", "shop_data", THIRD)
     now = lab.on(THIRD, "date --utc --iso-8601=seconds --date='1 second'").strip()
-    wait("a new standby copy", SECONDS, lambda: volume()["last_standby_copy"] >= now, pause=2)
+    wait("a new standby copy", SECONDS, lambda: volume()["last_standby_copy"] >= now and volume()["standby"], pause=2)
     lab.kill(THIRD)
     wait("the failover", SECONDS, lambda: get(lab.address(FIRST), DATA_PORT) == written, pause=1)
     lab.revive()

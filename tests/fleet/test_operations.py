@@ -10,6 +10,7 @@ import json
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
@@ -23,6 +24,7 @@ from flotilla.common import protocol
 from flotilla.common.protection import OperationRequest, Protection
 from flotilla.fleetd.protection import operations, verify
 from flotilla.fleetd.protection.requests import Requests
+from flotilla.fleetd.volumes.store import write_records
 
 DB, MIGRATE, WEB = "shop-db@1.service", "shop-migrate.service", "shop-web@1.service"
 BACKUP = {"target": "sftp:b:/b", "password": "word", "times": "*-02-29"}
@@ -189,6 +191,35 @@ def test_a_clone_stays_one_and_goes_with_its_volumes(saved: Shop) -> None:
     saved.ok(*clone, "--for=2s")
     wait("its end", SECONDS, lambda: not cluster.history("preview").releases, pause=0.1)
     assert (cluster.volumes, is_up(saved)) == ({"a": {"shop_data"}, "b": set(), "c": set()}, True)
+
+
+def test_a_clone_that_expires_leaves_data_that_etcd_did_not_know(saved: Shop) -> None:
+    saved.ok(*(clone := ("up", "-p", "preview", "--clone=shop")))
+    cluster, api = saved.cluster, saved.cluster.api
+
+    def mark() -> int:
+        image = cluster.run(api.volumes.read_image())
+        own = [replace(one, recovered=True) for one in image.volumes.values() if one.application == "preview"]
+        return cluster.run(write_records(api.etcd, image, own))
+
+    wait("the changed record", SECONDS, mark, pause=0.05)
+    saved.ok(*clone, "--for=2s")
+    wait("its end", SECONDS, lambda: not cluster.history("preview").releases, pause=0.1)
+    assert any("preview_data" in names for names in cluster.volumes.values())
+
+
+def test_a_backup_that_lacks_a_volume_is_not_verified(saved: Shop) -> None:
+    write(saved, 1, ("data", "new"))
+    saved.ok("up")
+    wait(
+        "its use",
+        SECONDS,
+        lambda: all(one.volume.used for one in saved.cluster.run(saved.cluster.api.volumes.statuses())),
+        pause=0.05,
+    )
+    assert "lacks shop_new: run 'flotilla -p shop backup'" in saved.refused("verify")
+    saved.ok("backup")
+    assert "shop-db has only had to run for" in saved.ok("verify")
 
 
 def test_a_backup_that_fails_its_verification_is_no_longer_shown(saved: Shop) -> None:

@@ -159,6 +159,14 @@ def test_a_copy_stays_good_when_a_release_adds_or_removes_a_volume() -> None:
     assert not copy.can_replace([replace(data, generation=2, used=False)])
 
 
+def test_a_copy_of_later_data_than_etcd_knows_of_is_kept() -> None:
+    copy = StoredSnapshot("shop", "c", "1", source="b", generations={"data": 2}, ids={"data": "id"})
+    records = [
+        Volume("data", machine, generation=n, id="id") for machine, n in (("a", 1), ("a", 2), ("b", 2), ("a", 3))
+    ]
+    assert [copy.list_orphans([one]) for one in records] == [["data"], ["data"], [], []]
+
+
 def test_a_deployment_fails_while_it_has_no_copy(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (follow, upkeep):
         monkeypatch.setattr(module, "STANDBY_RETRY", 5.0)

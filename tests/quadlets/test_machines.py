@@ -162,7 +162,7 @@ def test_all_of_it_waits_for_its_machine_and_runs_elsewhere_once_its_data_are_gi
     wait("the loss", 60, lambda: "sticks to machine" in lab.fleetctl("list-unit-files --fields=unit,reason", witness))
     assert not addresses_of_units(lab, witness)
     volumes = json.loads(lab.on(witness, "flotilla volume ls --format=json"))
-    lab.on(witness, f"flotilla volume rm --yes {' '.join(one['name'] for one in volumes)}")
+    lab.on(witness, f"flotilla volume rm --yes {' '.join(one['name'] for one in volumes if not one['present'])}")
     wait("the application's page", 60, lambda: page(lab))
     wait("all containers", 30, lambda: len(addresses_of_units(lab, witness)) == CONTAINERS)
     lab.revive()

@@ -180,6 +180,10 @@ class StoredSnapshot:
         return not self.late and not self.obstacle
 
     @property
+    def has_failed_check(self) -> bool:
+        return self.obstacle not in ("", UNCHECKED)
+
+    @property
     def is_copy(self) -> bool:
         """Whether it is a standby copy: it has arrived from another machine."""
         return bool(self.name) and self.machine != self.source

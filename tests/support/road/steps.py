@@ -135,7 +135,11 @@ class Road:
         """Return the standby's host once it has all that was written until now."""
         now = time.strftime("%Y-%m-%dT%H:%M:%S+00:00", time.gmtime(time.time() + 1))
         wait("a newer standby copy", SECONDS, lambda: self.inspect_volume()["last_standby_copy"] >= now, pause=2)
-        return str(self.inspect_volume()["standby"])
+        return self.await_standby()
+
+    def await_standby(self) -> str:
+        """Return the standby's host once a failover would work, which takes a moment after a restore or a reboot."""
+        return str(wait("a standby", SECONDS, lambda: self.inspect_volume()["standby"], pause=2))
 
     # -- steps
 
@@ -203,7 +207,7 @@ class Road:
     def move(self, target: str = "") -> None:
         """Move the data to a host; by default to one that has neither them nor their standby copy."""
         volume = self.inspect_volume()
-        target = target or self.lab.others(volume["machine"], volume["standby"])[0]
+        target = target or self.lab.others(volume["machine"], self.await_standby())[0]
         self.flotilla("volume", "move", "gallery_db", target)
         self.check()
         assert {one["machine"] for one in self.list_replicas() if one["service"] in RUNNING} == {target}

@@ -144,7 +144,7 @@ class Standbys:
         if find_settled_release(image, name) not in ("", copy.release):
             return 0.0
         due = copy.time + own.seconds - min(1.5 * self._took.get(name, 0.0), own.seconds / 2)
-        has_problem = copy.obstacle not in ("", UNCHECKED) or copy.warning
+        has_problem = copy.has_failed_check or copy.warning
         return min(due, self._chosen_at.get(name, 0.0) + PATIENCE) if has_problem else due
 
     def _drained(self, own: Protected) -> float:
@@ -165,7 +165,7 @@ class Standbys:
         ranked = rank_standbys(own, users, self._engine.image, time.time(), self._drained(own))
         ranked.sort(key=lambda one: self._failed.get((one, name), 0) // TRIES)
         for machine in ranked[:CANDIDATES] if ranked[1:] else ():
-            if copy and machine == copy.machine and copy.obstacle in ("", UNCHECKED):
+            if copy and machine == copy.machine and not copy.has_failed_check:
                 return machine
             report = (await self._readiness.ask(machine, [own], users))[name]
             if self._readiness.find_obstacle(machine, report) in ("", UNCHECKED):

@@ -19,7 +19,6 @@ from ...common.volumes import (
     GLOBAL,
     RECORDED,
     STANDBY,
-    UNCHECKED,
     UNMANAGED,
     StandbyStatus,
     StoredSnapshot,
@@ -89,7 +88,7 @@ def _describe_standby(own: Protected, users: Users, image: Image) -> StandbyStat
     if copy is None:
         return StandbyStatus(error=failure)
     host, refusal = image.host_name(copy.machine), judge_placement(own, copy, users, image)
-    obstacle = f"its standby machine {host} {copy.obstacle}" if copy.obstacle not in ("", UNCHECKED) else ""
+    obstacle = f"its standby machine {host} {copy.obstacle}" if copy.has_failed_check else ""
     return StandbyStatus(
         host,
         copy.time,

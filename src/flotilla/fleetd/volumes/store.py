@@ -31,7 +31,6 @@ from ...common.volumes import (
     OLD,
     OLD_COPY_SECONDS,
     STANDBY,
-    UNCHECKED,
     MovePlan,
     MoveRequest,
     StoredSnapshot,
@@ -310,7 +309,7 @@ class VolumeStore:
                 if (
                     own.copy
                     and own.copy.is_of(own.volumes)
-                    and own.copy.obstacle in ("", UNCHECKED)
+                    and not own.copy.has_failed_check
                     and not image.is_gone(own.copy.machine)
                 ):
                     records = moving(users.plan_move(own.volumes[0], own.copy.machine), stopped=True)

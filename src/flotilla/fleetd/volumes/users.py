@@ -227,7 +227,7 @@ class Users:
             raise RefusedError(
                 f"{volume.name} has no other machine to go to: {counted(refusals.values()) or 'add one'}"
             )
-        is_usable = standby in fitting and own and own.copy and not own.copy.obstacle
+        is_usable = standby in fitting and own and own.copy and not own.copy.has_failed_check
         target = target or (standby if is_usable else min(fitting, key=standby.__eq__))
         for name in names:
             self._placement.hosts[target].add(name, self.units[name].needs)
@@ -237,7 +237,12 @@ class Users:
         """Return the moves of a machine's applications to their standbys, where that is possible now."""
         plans = []
         for one in self.protected.values():
-            if one.machine == machine and one.copy and one.copy.is_of(one.volumes) and one.copy.is_fit:
+            if (
+                one.machine == machine
+                and one.copy
+                and one.copy.is_of(one.volumes)
+                and not (one.copy.late or one.copy.has_failed_check)
+            ):
                 with contextlib.suppress(RefusedError):  # it waits for its machine, as those without a standby do
                     plans.append(self.plan_move(one.volumes[0], one.copy.machine))
         return plans
