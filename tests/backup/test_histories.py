@@ -51,7 +51,7 @@ class History:
         wait("the failover", 180, lambda: self.lab.active("shop-db@1.service") == [standby], pause=1)
         rows = self.read()
         assert rows == self.rows[: max(len(rows), 1)]
-        assert "lost" in self.shop.flotilla("volume", "ls")
+        assert f"has started on {standby} with its standby copy of" in self.shop.flotilla("volume", "ls")
         self.lab.revive()
         self.await_aside()
         self.rows = rows

@@ -79,6 +79,7 @@ CASES = [
     Case("follower", (f"drain {B}", "start a u y z", f"undrain {B}"), "rebalance --apply", "fails"),
 ]
 CHANGE_NOTHING = {
+    "unsaved-volumes",
     *("cat", "check", "completion", "events", "explain", "help", "journal", "notices", "status", "top", "version"),
     *("list-announced", "list-files", "list-machines", "list-unit-files", "list-units", "verify", "__complete"),
     *("await-network", "kept-images"),
@@ -91,7 +92,6 @@ JUDGED_ELSEWHERE = {
     "machine-request": "test_machine_request.py",
     "run-once": "../replicas/test_lifecycle.py",
     "volume-archive": "../volumes/test_volumes.py",
-    "volumes": "test_volumes.py",
 }
 
 

@@ -513,7 +513,7 @@ def test_completion_offers_verbs_flags_and_services(shop: Shop) -> None:
     def offered(*words: str) -> list[str]:
         return shop.ok("completion", "bash", "--", *words).split()
 
-    assert offered("r") == ["rollback", "run", "restart"]
+    assert offered("r") == ["rollback", "restore", "run", "restart"]
     assert offered("up", "--dry") == ["--dry-run"]
     assert offered("up", "--pull", "=", "a") == ["always"]
     assert offered("-p", "shop", "logs", "w") == ["web", "worker"]

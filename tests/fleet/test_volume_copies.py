@@ -27,7 +27,7 @@ from support.wait import wait
 from flotilla.client.errors import CtlError
 from flotilla.common.machine_requests import COPY, DISCARD, RECEIVE, VolumeTask
 from flotilla.common.volumes import old_copy_name
-from flotilla.node import inventory, snapshot_tasks, storage, volume_tasks
+from flotilla.node import inventory, pool, snapshot_tasks, storage, volume_tasks
 from flotilla.node.storage import Marker, Storage
 
 PAGE, MIB = 8192, 1 << 20
@@ -139,7 +139,7 @@ def test_the_last_copy_of_a_move_is_equal_to_its_source(source: Storage, served:
 def test_the_last_copy_for_a_standby_is_equal_to_its_source(
     source: Storage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(snapshot_tasks, "_require_space", lambda _size: None)
+    monkeypatch.setattr(pool, "require_room", lambda _size: None)
     snapshot_tasks._copy_into(source, tmp_path, final=False)
     change(source.folder)
     snapshot_tasks._copy_into(source, tmp_path, final=True)

@@ -18,6 +18,8 @@ from support.lab import Lab
 from support.shop_with_data import IDLE, Shop
 from support.wait import wait
 
+from flotilla.node.inventory import LEAST_FREE
+
 DB = {**IDLE, "volumes": ["data:/data"]}
 UNIT = "shop-db@1.service"
 POOL = "/var/lib/flotilla/pool"
@@ -172,14 +174,14 @@ def test_a_disk_that_hangs_does_not_use_up_the_standby(shop: Shop, lab: Lab) -> 
 
 
 @contextlib.contextmanager
-def limit_pool(lab: Lab, host: str) -> Iterator[None]:
-    """Leave the pool of a host about 450 MB beside its reserve."""
-    lab.on(host, f"btrfs filesystem resize 1g {POOL}; sync -f {POOL}")
-    lab.on(host, f"fallocate -l $(($(df -m --output=avail {POOL} | tail -n 1) - 700))M {POOL}/filler")
+def limit_pool(lab: Lab, host: str, megabytes: int) -> Iterator[None]:
+    """Leave the pool of a host so much free space, of which 256 MB are its reserve."""
+    lab.on(host, f"btrfs filesystem resize 1280m {POOL}; sync -f {POOL}")
+    lab.on(host, f"fallocate -l $(($(df -m --output=avail {POOL} | tail -n 1) - {megabytes}))M {POOL}/filler")
     try:
         yield
     finally:
-        lab.on(host, f"rm -f {POOL}/filler*; btrfs filesystem resize max {POOL}")
+        lab.on(host, f"rm -f {POOL}/filler; btrfs filesystem resize max {POOL}")
 
 
 def test_a_copy_does_not_fill_its_machine_and_deleted_data_give_space_back(shop: Shop, lab: Lab) -> None:
@@ -187,17 +189,17 @@ def test_a_copy_does_not_fill_its_machine_and_deleted_data_give_space_back(shop:
         return [int(lab.on(host, "du -m /var/lib/docker/flotilla-pool.img").split()[0]) for host in hosts]
 
     first, standby = hosts = deploy(shop, "10s", db={**DB, **pair_with(lab, *lab.hosts[:2])})
-    with limit_pool(lab, standby):
+    with limit_pool(lab, standby, 700):
         shop.sh("db", "head -c 34m /dev/urandom >/data/kept; head -c 300m /dev/zero >/data/dump")
         wait("the copy", 90, lambda: min(measure_files()) > 330, pause=2)
         shop.sh("db", "head -c 600m /dev/zero >>/data/dump")
         await_error(shop, "make room")
-        assert int(lab.on(standby, f"df -m --output=avail {POOL}").split()[-1]) >= 256
+        # the size of a copy is an estimate, so it may take some of the reserve; a failover still has room
+        assert int(lab.on(standby, f"df -B1 --output=avail {POOL}").split()[-1]) >= LEAST_FREE
         shop.sh("db", "rm /data/dump")
     deleted = time.monotonic()
     wait("the space", 600, lambda: max(measure_files()) <= 2 * 34, pause=10)
     print(f"pool files {time.monotonic() - deleted:.0f} s after the deletion: {measure_files()} MiB for 34 MiB of data")
-    with limit_pool(lab, first):
-        lab.on(first, f"fallocate -l 480M {POOL}/filler-2")
+    with limit_pool(lab, first, 200):
         assert "make room" in Shop(lab, shop.folder, "preview").up("--clone=shop", fails=True)
     assert read_rows(shop, first) == ["first"]

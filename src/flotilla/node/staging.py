@@ -64,8 +64,6 @@ def _stage_snapshot(plan: RestorePlan) -> None:
         for storage in storages:
             volume_tasks.require_current(storage, 0, plan.application)
         source, folders = find_subvolume(storages), {one.name: one.folder.name for one in storages}
-    if any(not one.replaces and not one.volume.copy_of for one in plan.volumes):  # a clone is going to write
-        pool.require_room(pool.POOL)
     output("btrfs", "--quiet", "subvolume", "snapshot", str(source), str(staged := _locate_subvolume(plan)))
     entries, unused = [*staged.iterdir()], staged / "-unused"
     unused.mkdir()
@@ -134,6 +132,8 @@ def stage_volumes(files: Mapping[str, str], call: StageVolumes) -> None:
         return
     if any(one.in_pool for one in plan.volumes):
         pool.mount(create=True)
+    if any(one.in_pool and not (one.replaces or one.volume.copy_of) for one in plan.volumes):  # a clone will write
+        pool.require_room(pool.POOL)
     with volume_tasks.supersede(_name_subject(plan)), contextlib.ExitStack() as on_failure:
         _discard(plan)
         on_failure.callback(_discard, plan)

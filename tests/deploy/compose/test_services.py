@@ -284,7 +284,10 @@ def test_the_file_has_words_of_this_collection() -> None:
         "constraints": {"single": True, "max_per_machine": 1},
         "uses": ["mail"],
     }
-    assert "x-flotilla.b: must be the name of a service" in read({"a": {}}, **{services.OURS: {"b": {}}}).errors[0]
+    assert (
+        "x-flotilla.b: must be backup, verify or the name of a service"
+        in read({"a": {}}, **{services.OURS: {"b": {}}}).errors[0]
+    )
 
 
 def test_keys_of_later_versions_are_refused() -> None:
