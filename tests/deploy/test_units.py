@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import shlex
 import time
 import typing as t
 from dataclasses import replace
@@ -18,6 +19,7 @@ from flotilla.common.machine_requests import ForeignContainer
 from flotilla.common.network import Route
 from flotilla.common.unit import file as _unit_file
 from flotilla.plan import ports
+from flotilla.plan.render import command_line as _command_line
 from flotilla.plan.render.replica import build_spec, render
 from flotilla.plan.render.units import service_units
 from flotilla.spec.container import ContainerConfig, Mount, Port
@@ -822,3 +824,28 @@ def test_a_proxy_listens_for_what_is_announced():
     assert doubt.startswith('proxy front answers with an error for service "wep", which no unit announces')
     for fine in (plan([web], "web.81"), plan([], "web", service_plan([web], [], "other"))):
         assert (fine.errors, fine.warnings) == ([], [])
+
+
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        ("plain", "plain"),
+        ("", '""'),
+        ("two words", '"two words"'),
+        ("semi;colon", '"semi;colon"'),
+        ("it's", '"it\'s"'),
+        ('say "hi"', '"say \\"hi\\""'),
+        ("back\\slash", '"back\\\\slash"'),
+        ("$PATH", "$$PATH"),
+        ("%i", "%i"),
+    ],
+)
+def test_words_of_a_command_line(text: str, shown: str) -> None:
+    assert _command_line.word(text) == shown
+
+
+def test_a_long_command_goes_on_in_further_lines() -> None:
+    words = [f"/srv/a folder of some length {number:02}{'x' * 40}" for number in range(60)]
+    command = _command_line.command(words)
+    assert shlex.split(command.replace("\\\n", " ")) == words
+    _unit_file.check_options(_unit_file.parse_unit(f"[Service]\nExecStart={command}\n"))

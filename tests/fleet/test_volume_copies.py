@@ -139,7 +139,7 @@ def test_the_last_copy_of_a_move_is_equal_to_its_source(source: Storage, served:
 def test_the_last_copy_for_a_standby_is_equal_to_its_source(
     source: Storage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(pool, "require_room", lambda _size: None)
+    monkeypatch.setattr(pool, "require_room", lambda _folder, _size: None)
     snapshot_tasks._copy_into(source, tmp_path, final=False)
     change(source.folder)
     snapshot_tasks._copy_into(source, tmp_path, final=True)
