@@ -105,6 +105,7 @@ class ReleaseCluster:
         self.tasks: list[Task] = []
         self.snapshots: dict[tuple[str, str], StoredSnapshot] = {}
         self.obstacles: dict[str, str] = {}
+        self.restored_into_pool: set[str] = set()
         self.backups: list[Backup] = []
         self.failures: dict[Task, str] = {}
         self.lacks_room = False
@@ -234,6 +235,7 @@ class ReleaseCluster:
                 self.backups.append(call.backup)
             case data.InstallVolumes(plan, dry_run=False):
                 here.update(one.volume.name for one in plan.volumes)
+                self.restored_into_pool.update(letter for one in plan.volumes if one.in_pool)
         return call.empty
 
     async def _answer_about_data(self, letter: str, call: Call[Any], report: MachineReport) -> MachineReport:
@@ -279,7 +281,7 @@ class ReleaseCluster:
         elif task.action == DROP_SNAPSHOTS:
             self.snapshots.pop((letter, task.name), None)
         done = {(letter, PROMOTE, False), (letter, ENTER_POOL, True)}
-        return VolumeReport(task.name, exists=bool(done.intersection(self.tasks)))
+        return VolumeReport(task.name, exists=letter in self.restored_into_pool or bool(done.intersection(self.tasks)))
 
     async def execute(self, machine: str, request: Request) -> AsyncIterator[Answer]:
         """What the machines answer."""
