@@ -82,7 +82,10 @@ def _save_archive(repository: Repository, container: str, command: str, token: s
     ours, theirs = socket.socketpair()  # unlike a pipe, it can be looked into
     words, snapshot = ["docker", "exec", container, "sh", "-c", command], ""
     with tempfile.TemporaryFile("w+", errors="replace") as problems:
-        with subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=theirs.fileno(), stderr=problems) as dump, ours:
+        with (
+            subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=theirs.fileno(), stderr=problems) as dump,
+            contextlib.closing(ours),
+        ):
             theirs.close()
             header = ours.recv(512, socket.MSG_PEEK | socket.MSG_WAITALL)
             if header[257:262] == b"ustar":
