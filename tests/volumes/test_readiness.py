@@ -176,7 +176,7 @@ def test_a_disk_that_hangs_does_not_use_up_the_standby(shop: Shop, lab: Lab) -> 
 @contextlib.contextmanager
 def limit_pool(lab: Lab, host: str, megabytes: int) -> Iterator[None]:
     """Leave the pool of a host so much free space, of which 256 MB are its reserve."""
-    lab.on(host, f"btrfs filesystem resize 1280m {POOL}; sync -f {POOL}")
+    lab.on(host, f"btrfs subvolume sync {POOL}; btrfs filesystem resize 1280m {POOL}; sync -f {POOL}")
     lab.on(host, f"fallocate -l $(($(df -m --output=avail {POOL} | tail -n 1) - {megabytes}))M {POOL}/filler")
     try:
         yield
@@ -188,7 +188,7 @@ def test_a_copy_does_not_fill_its_machine_and_deleted_data_give_space_back(shop:
     def measure_files() -> list[int]:
         return [int(lab.on(host, "du -m /var/lib/docker/flotilla-pool.img").split()[0]) for host in hosts]
 
-    first, standby = hosts = deploy(shop, "10s", db={**DB, **pair_with(lab, *lab.hosts[:2])})
+    _first, standby = hosts = deploy(shop, "10s", db={**DB, **pair_with(lab, *lab.hosts[:2])})
     with limit_pool(lab, standby, 700):
         shop.sh("db", "head -c 34m /dev/urandom >/data/kept; head -c 300m /dev/zero >/data/dump")
         wait("the copy", 90, lambda: min(measure_files()) > 330, pause=2)
@@ -200,6 +200,11 @@ def test_a_copy_does_not_fill_its_machine_and_deleted_data_give_space_back(shop:
     deleted = time.monotonic()
     wait("the space", 600, lambda: max(measure_files()) <= 2 * 34, pause=10)
     print(f"pool files {time.monotonic() - deleted:.0f} s after the deletion: {measure_files()} MiB for 34 MiB of data")
+
+
+def test_a_clone_is_refused_in_a_full_pool(shop: Shop, lab: Lab) -> None:
+    first, _standby = deploy(shop)
     with limit_pool(lab, first, 200):
+        assert int(lab.on(first, f"df -m --output=avail {POOL}").split()[-1]) < 256
         assert "make room" in Shop(lab, shop.folder, "preview").up("--clone=shop", fails=True)
     assert read_rows(shop, first) == ["first"]
