@@ -10,6 +10,7 @@ in seconds since the epoch. ``docs/backups.md`` describes what users see.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Optional
@@ -270,6 +271,11 @@ class Protection:
 
 class OperationFailedError(Exception):
     """Why an operation has not done all that was asked."""
+
+
+def make_request(application: str, kind: str) -> OperationRequest:
+    """Return a request with a new token."""
+    return OperationRequest(application, kind, os.urandom(8).hex())
 
 
 def carry_out(

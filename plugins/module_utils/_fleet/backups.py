@@ -6,7 +6,6 @@
 
 from __future__ import annotations
 
-import os
 import time
 import typing as t
 from contextlib import closing
@@ -42,9 +41,6 @@ class _Application:
     def close(self) -> None:
         self.client.close()
 
-    def make_request(self, kind: str) -> OperationRequest:
-        return OperationRequest(self.name, kind, os.urandom(8).hex())
-
     def list_backups(self) -> t.Sequence[protection.Backup]:
         return fetch(self.client, BackupList, "GET", f"/backups?{urlencode({'application': self.name})}").backups
 
@@ -75,7 +71,7 @@ def back_up(params: Params, check_mode: bool) -> dict[str, t.Any]:
         verified = record.verified.get(BACKUP, Verification())
         kinds += [VERIFY[BACKUP]] if params["verify"] and (kinds or verified.error or verified.time < newest) else []
         for kind in () if check_mode else kinds:
-            application.carry_out(application.make_request(kind))
+            application.carry_out(protection.make_request(application.name, kind))
         after = application.list_backups() if BACKUP in kinds and not check_mode else before
     made = (time.time() if check_mode else after[-1].time) if BACKUP in kinds else newest
     diff = {"before": {"newest": format_iso_time(newest)}, "after": {"newest": format_iso_time(made)}}
@@ -104,7 +100,7 @@ def restore(params: Params, check_mode: bool) -> dict[str, t.Any]:
         is_sound = own and not any(one.is_awaited for one in own)
         if is_sound and not until and origin != VOLUME:
             return unchanged
-        request = replace(application.make_request(RESTORE), dry_run=True, origin=origin, until=until)
+        request = replace(protection.make_request(application.name, RESTORE), dry_run=True, origin=origin, until=until)
         request = replace(request, source=source * (origin == VOLUME), volumes=tuple(params["volumes"]))
         plan = application.begin(request).plan
         had = {(one.volume.id, one.volume.restored) for one in statuses}

@@ -6,7 +6,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import time
 from collections.abc import Callable, Iterable
@@ -15,7 +14,16 @@ from datetime import datetime, timedelta
 
 from ...client.errors import CtlError, UnreachableError, UsageError
 from ...client.session import err, out, tell
-from ...common.protection import RESTORE, VERIFY, VOLUME, OperationFailedError, OperationRequest, Protection, carry_out
+from ...common.protection import (
+    RESTORE,
+    VERIFY,
+    VOLUME,
+    OperationFailedError,
+    OperationRequest,
+    Protection,
+    carry_out,
+    make_request,
+)
 from ...common.volumes import BACKUP, STANDBY, advise_on_loss, size_text, time_text
 from ...deploy import operations
 from ...deploy.application import Application
@@ -25,11 +33,6 @@ from ...plan.render.files import build_backup_file
 from ..fleetctl.times import parse_time
 from .context import Context, confirm
 from .show import print_records
-
-
-def make_request(application: str, kind: str) -> OperationRequest:
-    """Return a request with a new token."""
-    return OperationRequest(application, kind, os.urandom(8).hex())
 
 
 def run_operation(context: Context, request: OperationRequest) -> None:

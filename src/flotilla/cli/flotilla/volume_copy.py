@@ -26,10 +26,10 @@ from ...client.ssh import Ssh, as_root, no_program
 from ...common.data_calls import DiscardStaged
 from ...common.layout import USR
 from ...common.machine_requests import INSPECT, MachineRequest, VolumeTask
-from ...common.protection import RESTORE, UPLOAD, VOLUME, OperationRequest, RestorePlan
+from ...common.protection import RESTORE, UPLOAD, VOLUME, OperationRequest, RestorePlan, make_request
 from ...common.volume_moves import matching
 from ...common.volumes import STANDBY, VOLUME_NAME, Volume, VolumeStatus, is_folder, size_text
-from .backups import make_request, run_operation
+from .backups import run_operation
 from .context import Context, confirm
 from .volumes import chosen, do, take_inventory
 

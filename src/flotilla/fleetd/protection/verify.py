@@ -153,13 +153,9 @@ async def _run_checks(run: Run, copy: RestorePlan) -> None:
         await run.note(progress=f"Running the check of {service}")
         unit = f"{name_service(service, run.name, name_clone(run.name))}@1.service"
         machine = next((one for one, name in run.image.states if name == unit), "")
+        task = VolumeTask(RUN_COMMAND, unit, command=json.dumps(command))
         try:
-            if (
-                not machine
-                or not (await run.leader.do(machine, [VolumeTask(RUN_COMMAND, unit, command=json.dumps(command))]))[
-                    0
-                ].exists
-            ):
+            if not machine or not (await run.leader.do(machine, [task]))[0].exists:
                 raise WorkError("it has no running container")
         except WorkError as error:
             hint = f"look at the data with 'flotilla up -p NAME --clone {run.name}', or correct verify.check"
@@ -182,11 +178,8 @@ async def verify(run: Run, admission: Admission, origin: str) -> None:
         hint = f"run 'flotilla -p {run.name} backup'" if origin == BACKUP else "see 'flotilla volume ls'"
         raise UntriedError(f"{run.name} has no {'backup' if origin == BACKUP else 'standby copy'} to start: {hint}")
     names = {one.source.name for one in copy.volumes}
-    if new := [
-        one.name
-        for one in Users(run.image).list_data(run.name)
-        if origin == BACKUP and one.used and one.name not in names
-    ]:
+    data = Users(run.image).list_data(run.name) if origin == BACKUP else []
+    if new := [one.name for one in data if one.used and one.name not in names]:
         raise UntriedError(f"{copy.title} lacks {new[0]}: run 'flotilla -p {run.name} backup'")
     place = copy.machines[0] if origin == STANDBY else run.record.repository
     result = Verification(0, "", place, tuple(one.source.id for one in copy.volumes))
