@@ -72,6 +72,21 @@ def test_a_clone_rehearses_a_migration_and_shares_nothing(
     assert "price" not in query(shop, "SELECT to_json(entries) FROM entries LIMIT 1")
 
 
+@pytest.mark.parametrize("number", [0, 2], ids=["docker", "podman"])
+def test_a_clone_has_its_own_folder_of_the_machine_and_file_in_it(
+    shop: Shop, lab: Lab, server: Server, number: int
+) -> None:
+    lab.on(host := lab.hosts[number], "mkdir -p /srv/shop; echo production >/srv/shop/settings")
+    db = {**IDLE, "volumes": ["/srv/shop:/data", "/srv/shop/settings:/etc/settings"]}
+    shop.describe({"db": db}, backup=server.settings, db={"constraints": {"machine_id": lab.machine_id(host)}})
+    shop.up()
+    shop.flotilla("backup")
+    (preview := Shop(lab, shop.folder, "preview")).up("--monitor=0", "--clone=shop")
+    assert preview.sh("db", "echo preview >>/etc/settings; cat /data/settings").split() == ["production", "preview"]
+    preview.flotilla("down", "--yes")
+    assert shop.sh("db", "cat /etc/settings") == "production"
+
+
 def test_verify_runs_the_check_on_both_copies(shop: Shop, server: Server) -> None:
     check = {"db": "psql -U shop -c 'SELECT 1 / count(*) FROM entries' -c 'DELETE FROM entries' -v ON_ERROR_STOP=1"}
     shop.describe(list_services(), backup=server.settings, verify={"check": check}, db={"standby": "20s"})

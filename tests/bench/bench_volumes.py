@@ -12,6 +12,8 @@ from __future__ import annotations
 import contextlib
 import json
 import re
+import shlex
+import statistics
 import subprocess
 import time
 from collections.abc import Iterator
@@ -21,7 +23,6 @@ import pytest
 from support import peers, postgresql
 from support.lab import Lab
 from support.shop_with_data import Shop
-from support.wait import wait
 
 SCALE = 68  # of pgbench, for 1 GB
 SECONDS = 60
@@ -169,32 +170,59 @@ def gigabytes(shop: Database, request: pytest.FixtureRequest) -> int:
     return request.param
 
 
-def await_answers(shop: Database, host: str, since: float) -> float:
+def await_ready(lab: Lab, host: str, unit: str, since: float) -> float:
     """Return the seconds from a time until PostgreSQL was ready, by its own log, as questions would slow it down."""
-    lines = f"journalctl --unit={shop.name}-db@1.service --since=@{since:.3f} -q -o short-unix --grep='ready to accept'"
-    ready = float(wait("the database", 180, lambda: shop.lab.on(host, lines, check=False), pause=1).split()[0])
+    lines = f"journalctl --unit={unit} --since=@{since:.3f} -q -o short-unix --follow --no-tail"
+    return (
+        float(lab.on(host, f"grep -m1 'ready to accept' <(timeout 180 {lines} 2>&1); kill $! || :").split()[0]) - since
+    )
+
+
+def await_answers(shop: Database, host: str, since: float) -> float:
+    """Return the same for an application's database, which then has to answer with its data."""
+    seconds = await_ready(shop.lab, host, f"{shop.name}-db@1.service", since)
     query = CHECKPOINT.replace("-c CHECKPOINT", "-Atc 'SELECT count(*) FROM pgbench_branches'")
     assert int(shop.sh("db", query)) >= SCALE
-    return ready - since
+    return seconds
 
 
-def test_clone(shop: Database, gigabytes: int) -> None:
-    """A checkpoint before each turn leaves the clone and the restart the same log to replay."""
-    clone, host = Database(shop.lab, shop.folder, "preview"), shop.machine()
-    shop.sh("db", CHECKPOINT)
+def time_clone(shop: Database, host: str) -> float:
+    clone = Database(shop.lab, shop.folder, "preview")
     with under_load(shop, "the source of a clone") as source:
         begun = time.time()
         clone.up("--clone=shop", "--monitor=0")
-        cloned = await_answers(clone, host, begun)
+        seconds = await_answers(clone, host, begun)
     clone.flotilla("down", "--yes")
-    shop.sh("db", CHECKPOINT)
-    with under_load(shop, "a restart after a kill"):
-        begun = float(shop.lab.on(host, "date +%s.%N; docker kill shop-db-1 >/dev/null"))
-        restarted = await_answers(shop, host, begun)
-    print(
-        f"{gigabytes} GB: clone {cloned:.1f} s, restart {restarted:.1f} s, ratio {cloned / restarted:.2f}", flush=True
-    )
     assert (source["failed"], source["lost"]) == (0, 0)
+    return seconds
+
+
+def time_restart(shop: Database, host: str) -> float:
+    with under_load(shop, "a restart after a kill"):
+        return await_answers(shop, host, float(shop.lab.on(host, "date +%s.%N; docker kill shop-db-1 >/dev/null")))
+
+
+def time_floor(shop: Database, host: str) -> float:
+    """Return the seconds of a clone without the cluster: btrfs's snapshot, and ``docker run`` with no network."""
+    floor, start = "/var/lib/flotilla/pool/floor", shlex.quote(START)  # systemd, too, reads $$ as $
+    script = f"""cd -P .; date +%s.%N; btrfs -q subvolume snapshot .. {floor}
+    systemd-run -q --collect --unit=floor docker run --name=floor --network=none --volume=/usr:/usr:ro \
+        --volume={floor}/$(basename $PWD):/data {peers.IMAGE} sh -ec {start}"""
+    with under_load(shop, "a clone by hand"):
+        seconds = await_ready(shop.lab, host, "floor", float(shop.in_volume(host, script)))
+    shop.lab.on(host, f"docker rm --force floor; btrfs -q subvolume delete {floor}")
+    return seconds
+
+
+def test_clone(shop: Database, gigabytes: int) -> None:
+    """A checkpoint before each turn leaves all of them the same log to replay."""
+    ways, host = {"clone": time_clone, "restart": time_restart, "floor": time_floor}, shop.machine()
+    turns = {name: list[float]() for name in ways}
+    for name in [*ways] * 3:
+        shop.sh("db", CHECKPOINT)
+        turns[name].append(round(ways[name](shop, host), 1))
+    clone, restart, floor = map(statistics.median, turns.values())
+    print(f"{gigabytes} GB, seconds: {turns}; ratio {clone / restart:.2f}, floor {floor / restart:.2f}", flush=True)
 
 
 def test_failover(shop: Database, gigabytes: int) -> None:

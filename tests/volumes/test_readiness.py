@@ -208,3 +208,12 @@ def test_a_clone_is_refused_in_a_full_pool(shop: Shop, lab: Lab) -> None:
         assert int(lab.on(first, f"df -m --output=avail {POOL}").split()[-1]) < 256
         assert "make room" in Shop(lab, shop.folder, "preview").up("--clone=shop", fails=True)
     assert read_rows(shop, first) == ["first"]
+
+
+def test_the_module_restores_lost_data_of_an_application_that_is_down(shop: Shop) -> None:
+    first, standby = deploy(shop)
+    shop.flotilla("down")
+    shop.in_volume(first, 'rm -r "$(pwd -P)"')
+    assert shop.count_changes("restore", application="shop") == [1, 1, 0]
+    shop.up()
+    assert read_rows(shop, standby) == ["first"]

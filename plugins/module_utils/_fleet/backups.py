@@ -22,8 +22,9 @@ from .._common.protection import (
     Operation,
     OperationRequest,
     Protection,
+    RestorePlan,
 )
-from .._common.volumes import BACKUP, STANDBY, Verification, VolumeList, format_iso_time
+from .._common.volumes import BACKUP, RECORDED, STANDBY, Verification, VolumeList, VolumeStatus, format_iso_time
 from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
 from .client import fleet_client
@@ -85,27 +86,41 @@ def _parse_time(text: str) -> float:
         raise OptionError(f"time is {text!r}: give one in ISO 8601, such as 2026-12-20T10:00:00+01:00") from None
 
 
+def _list_lost(own: t.Sequence[VolumeStatus]) -> set[tuple[str, str]]:
+    """Return the keys of the lost volumes that services wait for; of all lost ones if the application is down."""
+    is_down = not any(one.units for one in own)
+    return {one.volume.key for one in own if one.is_awaited or (is_down and one.kind == RECORDED and one.is_lost)}
+
+
+def _repairs(plan: RestorePlan, own: t.Sequence[VolumeStatus]) -> bool:
+    """Whether a plan is for data that are missing. A lost volume that nothing needs any more replaces no sound ones."""
+    replaced = {(one.replaces, one.volume.name) for one in plan.volumes}
+    return not own or any(one.is_awaited for one in own) or bool(replaced & _list_lost(own))
+
+
+def _is_restored(plan: RestorePlan, statuses: t.Sequence[VolumeStatus]) -> bool:
+    """Whether all volumes of a plan have last been restored from its copy."""
+    wanted = {(one.volume.id, one.volume.restored) for one in plan.volumes if not one.is_global}
+    return bool(wanted) and wanted <= {(one.volume.id, one.volume.restored) for one in statuses}
+
+
 def restore(params: Params, check_mode: bool) -> dict[str, t.Any]:
     """Return the result of the module restore."""
     until, source = _parse_time(params["time"]) if params["time"] else 0, params["source"]
-    origin, unchanged = (
-        source if source in ("", BACKUP, STANDBY) else VOLUME,
-        {"changed": False, "volumes": [], "time": ""},
-    )
+    origin = source if source in ("", BACKUP, STANDBY) else VOLUME
     if until and origin not in ("", BACKUP):
         raise OptionError(f"only backups have several times: leave out time, or source {source}")
+    is_chosen = bool(until) or origin == VOLUME
+    unchanged = {"changed": False, "volumes": [], "time": ""}
     with closing(_Application(params)) as application:
         statuses = fetch(application.client, VolumeList, "POST", "/inventory").volumes
         own = [one for one in statuses if one.volume.application == application.name and not one.volume.copy_of]
-        is_sound = own and not any(one.is_awaited for one in own)
-        if is_sound and not until and origin != VOLUME:
+        if own and not (is_chosen or _list_lost(own)):
             return unchanged
         request = replace(protection.make_request(application.name, RESTORE), dry_run=True, origin=origin, until=until)
         request = replace(request, source=source * (origin == VOLUME), volumes=tuple(params["volumes"]))
         plan = application.begin(request).plan
-        had = {(one.volume.id, one.volume.restored) for one in statuses}
-        wanted = {(one.volume.id, one.volume.restored) for one in plan.volumes if not one.is_global}
-        if is_sound and wanted and wanted <= had:
+        if not (_repairs(plan, own) or (is_chosen and not _is_restored(plan, statuses))):
             return unchanged
         if not check_mode:
             application.carry_out(request.pin(plan))

@@ -9,6 +9,7 @@ import asyncio
 import os
 import stat
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from urllib.parse import quote, unquote
 
@@ -21,6 +22,12 @@ from . import host
 
 #: Where a container has the whole volume of a single file, if its engine cannot mount that file alone.
 WHOLE_VOLUMES = "/dev/.flotilla"
+# First goes the mount of a volume that has been removed since, if there is one. A file is mounted only on a file.
+_MOUNT = """umount --no-canonicalize --lazy "$1" 2>/dev/null
+if [ -f "$0" ] && [ -d "$1" ]; then rmdir "$1" && touch "$1"; fi
+if [ -d "$0" ] && [ -f "$1" ]; then rm "$1" && mkdir "$1"; fi
+mount --no-canonicalize --bind "$0" "$1"
+"""
 
 
 def name_file_volumes(spec: ReplicaSpec, mounts: Sequence[Mount], engine: EngineVersion) -> list[Mount]:
@@ -39,8 +46,8 @@ def provide_mount_point(mount: Mount) -> str:
     """Make the path at which the machine has a mount's part of its volume, and return it. Raises OSError."""
     os.makedirs(subfolders.MOUNTS, mode=0o700, exist_ok=True)
     path = Path(subfolders.MOUNTS, mount.source, "files" if mount.file else "folders", quote(mount.part, safe=""))
-    (path.parent if mount.file else path).mkdir(parents=True, exist_ok=True)
     if not path.exists():
+        (path.parent if mount.file else path).mkdir(parents=True, exist_ok=True)
         path.touch()
     return str(path)
 
@@ -51,6 +58,9 @@ def list_mounted(volume: str) -> set[str]:
 
 
 def _open_part(mount: Mount, root: str) -> int:
+    # A clone has a volume in place of a folder of the machine, and the planner cannot see which paths in it are files.
+    if not mount.file and (host.locate(root) / mount.subfolder).is_file():
+        mount = replace(mount, subfolder=os.path.dirname(mount.subfolder), file=os.path.basename(mount.subfolder))
     folder = subfolders.open_below(str(host.locate(root)), mount.subfolder or ".")
     if not mount.file:
         return folder
@@ -71,8 +81,6 @@ async def mount_part(mount: Mount, root: str) -> None:
     path, descriptor = provide_mount_point(mount), await asyncio.to_thread(_open_part, mount, root)
     try:
         if not os.path.samestat(os.fstat(descriptor), host.locate(path).stat()):
-            # first that of a volume which has been removed since, if there is one
-            script = 'umount --no-canonicalize --lazy "$1" 2>/dev/null; mount --no-canonicalize --bind "$0" "$1"'
-            await host.run_outside("sh", "-c", script, f"/proc/{os.getpid()}/fd/{descriptor}", path)
+            await host.run_outside("sh", "-c", _MOUNT, f"/proc/{os.getpid()}/fd/{descriptor}", path)
     finally:
         os.close(descriptor)

@@ -16,7 +16,7 @@ import logging
 import math
 import secrets
 import time
-from collections.abc import Callable, Collection, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -147,6 +147,16 @@ class Engine:
         """Wait until the image has a change that is newer than a revision."""
         while self.revision <= revision:
             await self._watched.wait()
+
+    async def await_write(self, write: Awaitable[int]) -> bool:
+        """Return whether a guarded write has succeeded, once the image has it or else some other change.
+
+        :param write: gives etcd's revision, or 0 if a guard has failed
+        """
+        seen = self.revision
+        revision = await write
+        await self.changed_since(revision - 1 if revision else seen)
+        return bool(revision)
 
     def hold(self) -> None:
         """Lead nobody for a moment: another registry was accepted, in which machines that are there are not yet.

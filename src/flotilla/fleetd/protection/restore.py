@@ -53,11 +53,7 @@ async def _commit(run: Run, plan: RestorePlan) -> None:
         record = put_protection(
             engine.keys, replace(run.record, restored=restored, operation=replace(run.operation, stage=COMMITTED))
         )
-        seen, revision = (
-            engine.revision,
-            await write_records(run.leader.etcd, run.image, new, gone, run.guards, copies, [record]),
-        )
-        await engine.changed_since(revision - 1 if revision else seen)
+        await engine.await_write(write_records(run.leader.etcd, run.image, new, gone, run.guards, copies, [record]))
 
 
 async def _prepare(run: Run, plan: RestorePlan, label: str) -> None:

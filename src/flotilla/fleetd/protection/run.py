@@ -94,10 +94,8 @@ class Run:
 
     async def try_write(self, record: Protection, *guards: e.Json) -> bool:
         """Store the record unless something has changed, and return when the engine knows more than before."""
-        seen = self.leader.engine.revision
-        revision = await write_protection(self.leader.etcd, self.image, record, [*self.guards, *guards])
-        await self.leader.engine.changed_since(revision - 1 if revision else seen)
-        return bool(revision)
+        write = write_protection(self.leader.etcd, self.image, record, [*self.guards, *guards])
+        return await self.leader.engine.await_write(write)
 
     async def change(self, change: Callable[[Protection], Protection]) -> None:
         """Change the application's record as it is now."""
@@ -131,6 +129,10 @@ class Run:
         own = (one for one in self.image.units.values() if one.application == self.name and one.desired != INACTIVE)
         return [one for one in own if self.deployment.service(one.mark("Service"))]
 
+    async def _write(self, guards: Sequence[e.Json], puts: Sequence[e.Json]) -> int:
+        result = await self.leader.etcd.txn(guards, puts)
+        return result.revision if result.succeeded else 0
+
     async def _set_state(self, names: Sequence[str], state: JobState) -> None:
         """Write units with a state. A migration that is written runs again."""
         engine, keys = self.leader.engine, self.image.keys
@@ -139,9 +141,7 @@ class Run:
             if units := [one for one in units if one.is_job or one.desired not in (state, INACTIVE)]:
                 guards = [*self.guards, *(e.if_mod(keys.unit(one.name), one.revision) for one in units)]
                 puts = [e.op_put(keys.unit(one.name), encode_unit(replace(one, desired=state))) for one in units]
-                seen, result = engine.revision, await self.leader.etcd.txn(guards, puts)
-                await engine.changed_since(result.revision - 1 if result.succeeded else seen)
-                if not result.succeeded:
+                if not await engine.await_write(self._write(guards, puts)):
                     continue
             names = names[WRITE_UNITS:]
 

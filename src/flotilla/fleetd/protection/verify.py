@@ -166,8 +166,8 @@ def _describe_success(deployment: Deployment, copy: RestorePlan) -> Iterator[str
     checks = (deployment.verify or VerifySettings()).check
     yield f"Verified {copy.title}: all services have come up on it{', and its checks have passed' * bool(checks)}."
     for one in deployment.services:
-        if own_data(one) and not (checks or one.ends or one.health or build_spec(one).ready_ports):
-            yield f"{one.name} has only had to run for {MONITOR_SECONDS} s: give it a healthcheck, or set verify.check."
+        if own_data(one) and not (one.name in checks or one.ends or one.health or build_spec(one).ready_ports):
+            yield f"{one.name} has only had to run for {MONITOR_SECONDS} s: give it a healthcheck, or a verify.check."
 
 
 async def verify(run: Run, admission: Admission, origin: str) -> None:

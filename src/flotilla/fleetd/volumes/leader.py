@@ -165,9 +165,7 @@ class Leader:
         """Change the record of a snapshot as it is now, if there is one; return when the engine knows of it."""
         engine = self.engine
         while (known := engine.image.snapshots.get(key)) and (new := change(known)) != known:
-            seen = engine.revision
-            revision = await write_records(self.etcd, engine.image, guards=[engine.guard], snapshots=[new])
-            await engine.changed_since(revision - 1 if revision else seen)
+            await engine.await_write(write_records(self.etcd, engine.image, guards=[engine.guard], snapshots=[new]))
 
     async def rescue(self, copy: StoredSnapshot) -> None:
         """Set aside, as volumes, what may be nowhere but in a standby copy, before that is replaced or removed."""

@@ -166,12 +166,9 @@ class Move:
         while group := self._group():
             if guards and (why := self._objection()):
                 raise WorkError(why)
-            seen, all_guards = engine.revision, [engine.guard, *guards]
-            revision = await write_records(
-                self._leader.etcd, engine.image, change(group), group * remove, all_guards, snapshots
-            )
-            await engine.changed_since(revision - 1 if revision else seen)
-            if revision:
+            all_guards = [engine.guard, *guards]
+            write = write_records(self._leader.etcd, engine.image, change(group), group * remove, all_guards, snapshots)
+            if await engine.await_write(write):
                 return
         if remove:
             raise WorkError("the move was cancelled")

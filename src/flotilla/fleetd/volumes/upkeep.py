@@ -262,10 +262,8 @@ class VolumeUpkeep:
         """Change a record as it is now, or remove it for None; return when the engine knows of it."""
         engine = self._engine
         while (known := engine.image.volumes.get(key)) and (new := change(known)) != known:
-            seen = engine.revision
             pair = ([new], []) if new else ([], [known])
-            revision = await write_records(self._etcd, engine.image, *pair, guards=[engine.guard])
-            await engine.changed_since(revision - 1 if revision else seen)
+            await engine.await_write(write_records(self._etcd, engine.image, *pair, guards=[engine.guard]))
 
     async def _confirm(self, volume: Volume, is_in_use: bool) -> None:
         """Mark a volume that has got data or is in use. The record of one that never came to be goes."""
