@@ -21,10 +21,14 @@ from support.wait import wait
 
 from flotilla.cli.flotilla.backups import parse_until
 from flotilla.common import protocol
+from flotilla.common.data_calls import FoundVolume, Inventory
 from flotilla.common.protection import OperationRequest, Protection
+from flotilla.common.volumes import Marker, Volume, time_text
 from flotilla.fleetd.protection import operations, verify
 from flotilla.fleetd.protection.requests import Requests
+from flotilla.fleetd.volumes.inventory import reconcile
 from flotilla.fleetd.volumes.store import write_records
+from flotilla.fleetd.volumes.users import Users
 
 DB, MIGRATE, WEB = "shop-db@1.service", "shop-migrate.service", "shop-web@1.service"
 BACKUP = {"target": "sftp:b:/b", "password": "word", "times": "*-02-29"}
@@ -228,6 +232,7 @@ def test_a_backup_that_fails_its_verification_is_no_longer_shown(saved: Shop) ->
     saved.cluster.failures = {(letter, "run-command", False): "it has exited with 1" for letter in "abc"}
     assert "the check of shop-db fails" in saved.refused("verify")
     assert (list_rows(saved)["shop_data"]["last_backup"], len(saved.list_data_notices())) == ("", 1)
+    assert "has failed: the check of shop-db" in saved.ok("restore", "--dry-run")
     saved.cluster.failures = {}
     saved.ok("verify")
     assert ([bool(one["backup_verified"]) for one in list_rows(saved).values()], saved.list_data_notices()) == (
@@ -235,6 +240,67 @@ def test_a_backup_that_fails_its_verification_is_no_longer_shown(saved: Shop) ->
         [],
     )
     assert (saved.cluster.history("shop-verify").releases, saved.starts("shop-verify-web@1.service")) == ((), 2)
+
+
+def get_backup_time(shop: Shop) -> str:
+    return list_rows(shop)["shop_data"]["last_backup"]
+
+
+def test_a_backup_is_not_shown_once_it_is_known_that_no_restore_would_find_it(saved: Shop) -> None:
+    saved.cluster.failures = {("a", "list-backups", False): "it is gone"}
+    assert ("it is gone" in saved.refused("backup"), get_backup_time(saved)) == (True, "")
+    saved.cluster.failures = {("a", call, False): "a pack is damaged" for call in ("stage-volumes", "check-repository")}
+    saved.ok("backup")
+    assert get_backup_time(saved)
+    saved.refused("restore", "--yes")
+    wait("the check", SECONDS, lambda: not get_backup_time(saved), pause=0.1)
+    saved.cluster.failures = {}
+    saved.ok("verify")
+    assert get_backup_time(saved)
+    write(saved, backup={**BACKUP, "target": "sftp:c:/c"})
+    assert "the first backup is made at" in saved.ok("up")
+    wait("the new target", SECONDS, lambda: not get_backup_time(saved), pause=0.1)
+    assert "sftp:c:/c/shop has got no backup yet" in saved.ok("volume", "ls")
+
+
+def test_lost_data_do_not_return_from_a_backup_that_a_restore_has_rejected(saved: Shop) -> None:
+    first = get_backup_time(saved)
+    wait("a later backup", SECONDS, lambda: saved.ok("backup") and get_backup_time(saved) != first, pause=0.5)
+    good, bad = (time_text(saved.cluster.backups[index].time) for index in (0, -1))
+    saved.ok("restore", "--yes", f"--time={first}")
+    assert (get_backup_time(saved), bad in saved.ok("restore", "--dry-run")) == (first, True)
+    saved.cluster.run(saved.cluster.machines[0].die())
+    wait("the loss", SECONDS, lambda: "machine away" in saved.ok("volume", "ls"), pause=0.1)
+    assert f"now with the data of the backup of {good}" in saved.ok("restore", "--lost", "--yes")
+    saved.ok("backup")
+    assert get_backup_time(saved) > first
+
+
+def test_a_restore_fails_with_a_migration_that_it_repeats(saved: Shop) -> None:
+    write(saved, 2)
+    saved.ok("up")
+    saved.cluster.fail("migrate:2")
+    assert f"{MIGRATE} failed" in saved.refused("restore", "--yes")
+
+
+def test_up_runs_a_migration_that_the_data_lack(saved: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(operations, "awaits_data", lambda *_any: True)  # the leader does not do it first
+    write(saved, 2)
+    saved.ok("up")
+    saved.ok("stop", "db")
+    saved.ok("restore", "--yes")
+    saved.ok("start", "db")
+    assert ("completed" in saved.ok("ps"), saved.starts(MIGRATE)) == (False, 2)
+    saved.ok("up")
+    assert ("completed" in saved.ok("ps"), saved.starts(MIGRATE)) == (True, 3)
+
+
+def test_data_that_are_found_while_they_are_set_aside_get_their_record(saved: Shop) -> None:
+    image, name, machine = saved.cluster.run(saved.cluster.api.volumes.read_image()), "shop_data.aside-1", "b" * 32
+    image.found[machine, name] = Volume(name, machine)
+    marker = Marker(1, record=Volume(name, "", "shop", used=True, id="1", copy_of="shop_data", label="aside-1"))
+    result = reconcile(image, Users(image), machine, Inventory((FoundVolume(name, marker),), ()), (), 0)
+    assert ([one.copy_of for one in result.new], result.found) == (["shop_data"], [])
 
 
 def test_what_makes_no_sense_is_refused(shop: Shop) -> None:

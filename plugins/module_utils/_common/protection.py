@@ -11,6 +11,7 @@ in seconds since the epoch. ``docs/backups.md`` describes what users see.
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Optional
@@ -234,6 +235,9 @@ class Protection:
     :ivar verified: by STANDBY and BACKUP
     :ivar warning: what the last backup has found that needs attention
     :ivar revision: of this record in etcd, in answers of the API
+    :ivar target: the address of the repository that its release names; "" for none
+    :ivar unreadable: why ``repository`` could not be read for the last backup
+    :ivar rewound: by the ids of the volumes that have gone back to an earlier backup than the newest, its time
     """
 
     application: str
@@ -247,6 +251,14 @@ class Protection:
     verified: Mapping[str, Verification] = field(default_factory=dict)
     warning: str = ""
     revision: int = 0
+    target: str = ""
+    unreadable: str = ""
+    rewound: Mapping[str, float] = field(default_factory=dict)
+
+    @property
+    def has_new_target(self) -> bool:
+        """Whether a restore would read another repository than that of the newest backup."""
+        return self.target not in ("", self.repository)
 
     def find(self, token: str) -> Operation | None:
         """Return the operation with this token, running or ended."""
@@ -267,6 +279,11 @@ class Protection:
             what = {BACKUP: "a backup", MIGRATE: "its migrations"}.get(self.operation.kind, "a restore")
             return f"{self.application or 'it'} is stopped for {what}: try again when that has ended"
         return ""
+
+
+def without_credentials(text: str) -> str:
+    """Return a text without the users and passwords in its URLs."""
+    return re.sub(r"(?<=://)\S*@", "", text)
 
 
 class OperationFailedError(Exception):

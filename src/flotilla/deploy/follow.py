@@ -176,7 +176,9 @@ def _await_copy(cluster: Cluster, application: str, note: Callable[[str], None])
                 note(f"warning: {application}: {problem}")
             return {name for one in own if one.present for name in one.units}
         if not own[0].present:
-            raise CtlError(f"{application} has no standby copy, and its machine {own[0].host} is not present")
+            raise CtlError(
+                f"{own[0].host} was lost before {application} had a new standby copy: see 'flotilla volume ls'"
+            )
         # one that was there at the first look may be from before a repair
         error = copies[0].error
         failing_since = (failing_since or time.monotonic() - has_told * STANDBY_RETRY * 2) if error else None

@@ -36,6 +36,8 @@ from ..common.volumes import POOL_FOLDER, POOL_UNIT, StoredSnapshot, size_text
 from .programs import output, reason, run
 
 POOL, UNIT = Path(POOL_FOLDER), Path("/etc/systemd/system", POOL_UNIT)
+#: Leads to the pool's file, so that the engine need not be asked for its folder each time.
+_IMAGE_LINK = POOL.with_suffix(".img")
 _SNAPSHOT, _HELD = "snapshot-", "held-"
 #: Bytes of the pool's file without data from which it is trimmed, and the least seconds between two such times.
 WASTE, TRIM_SECONDS = 16 << 20, 120
@@ -94,6 +96,8 @@ def _is_there() -> bool:
 
 @cache
 def _image() -> Path:
+    if _IMAGE_LINK.exists():
+        return _IMAGE_LINK.readlink()
     known = json.loads(output("docker", "info", "--format={{json .}}"))
     return Path(known.get("DockerRootDir") or known["store"]["graphRoot"], "flotilla-pool.img")
 
@@ -106,6 +110,8 @@ def _make(image: Path) -> None:
         output("mkfs.btrfs", "--quiet", "--nodiscard", "--metadata=single", str(new))
         new.rename(image)
         output("sync", str(image), str(image.parent))
+    _IMAGE_LINK.unlink(missing_ok=True)
+    _IMAGE_LINK.symlink_to(image)
     write_atomic(UNIT, _UNIT_TEXT.format(image=image, pool=POOL, is_in_use=_IS_IN_USE), 0o644)
     output("systemctl", "enable", "--quiet", UNIT.name)
 

@@ -24,7 +24,7 @@ from urllib.parse import quote
 from ..client.errors import CtlError
 from ..common import codec
 from ..common.layout import RUNTIME
-from ..common.protection import Backup
+from ..common.protection import Backup, without_credentials
 from ..common.unit.records import REMOTE_TYPES
 
 CACHE = "/var/cache/flotilla/restic"
@@ -100,10 +100,6 @@ def read_listing(text: str) -> Listing:
                 made = datetime.fromisoformat(snapshot["time"]).timestamp()
                 parts.append(Part(snapshot["short_id"], tag.removeprefix(PART), made))
     return Listing(sorted(backups, key=lambda one: (one.number, one.time)), parts)
-
-
-def without_credentials(text: str) -> str:
-    return re.sub(r"(?<=://)\S*@", "", text)
 
 
 def summary(stderr: str) -> str:

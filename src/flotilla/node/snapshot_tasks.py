@@ -32,7 +32,7 @@ from ..common import machine_requests as requests
 from ..common.machine_requests import VolumeReport, VolumeTask
 from ..common.volumes import Marker, StoredSnapshot, Volume, format_aside_label, is_folder, size_text
 from . import pool, volume_tasks
-from .programs import mesh_address, output, reason
+from .programs import mesh_address, output, reason, run
 from .storage import Storage, StorageWithoutEngine
 from .supervisor import has_engine_fault
 from .volume_tasks import VANISHED
@@ -68,13 +68,15 @@ def _current(task: VolumeTask) -> list[Storage]:
 
 def _copy_into(storage: Storage, subvolume: Path, final: bool) -> None:
     copy, since = subvolume / f".{storage.name}", int(time.time()) - 2
-    if not copy.exists():
-        pool.require_room(subvolume, storage.size())
-        copy.mkdir()
     if final:
         volume_tasks.require_unwritten(storage)
     else:
         output("sync", "--file-system", str(storage.folder))
+    if final and storage.subvolume and not copy.exists():  # it shares the blocks; rsync copies what that has missed
+        run("cp", "--archive", "--reflink=always", str(storage.folder), str(copy))
+    if not copy.exists():
+        pool.require_room(subvolume, storage.size())
+        copy.mkdir()
     volume_tasks.rsync(storage.name, f"{storage.folder}/", f"{copy}/", allowed=(0,) if final else (0, VANISHED))
     if not final:
         pool.require_room(subvolume, volume_tasks.expect_changes(copy, since))

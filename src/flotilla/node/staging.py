@@ -197,7 +197,8 @@ def _install(storage: Storage, one: RestoredVolume, call: InstallVolumes, folder
         _overwrite(storage, marker, call, application)
         return
     if (begun := storage.marker()) is None or begun.token != call.token:
-        storage.set_aside(call.label, application)
+        # what a machine that is new to the volume has under its name is not of the moment that is set aside
+        storage.set_aside(call.label if one.replaces == one.volume.machine else f"{call.label}-older", application)
     if not one.in_pool:
         storage.install(marker, call.plan.upload)
         return

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from ..common.data_calls import POSTGRES, Dump
-from ..common.protection import LIVE, SNAPSHOT, STOP
+from ..common.protection import LIVE, SNAPSHOT, STOP, without_credentials
 from ..common.releases import CREATE, REMOVE, UPDATE, Change
 from ..common.unit.name import expand
 from ..common.volumes import covers, is_bind
@@ -127,11 +127,10 @@ def judge(deployment: Deployment, before: Deployment) -> tuple[list[str], list[s
         return [], []
     mounts = [mount for one in deployment.services for mount in data_mounts(one)]
     errors = [] if mounts else ["backup is set, but no service has a volume: add one, or remove backup"]
+    is_new = not before.backup or before.backup.target != without_credentials(backup.target)
+    warnings = [f"the first backup is made at its time ({backup.times}), or by 'flotilla backup'"] if is_new else []
     if before.backup and choose_method(before) == choose_method(deployment):
-        return errors, []
-    warnings = (
-        [] if before.backup else [f"the first backup is made at its time ({backup.times}), or by 'flotilla backup'"]
-    )
+        return errors, warnings
     if backup.stop is None and choose_method(deployment) == STOP:
         warnings.append(
             "all services will stop for each backup, while the files that have changed are read: to avoid that add"

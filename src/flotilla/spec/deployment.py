@@ -14,6 +14,7 @@ from typing import TypeVar
 
 from ..client.errors import VersionError
 from ..common import codec, protocol
+from ..common.protection import without_credentials
 from ..common.unit.records import FILES
 from . import keys
 from .project_files import Entry
@@ -115,7 +116,9 @@ class Deployment:
             )
             for one in self.proxies
         ]
-        backup = self.backup and replace(self.backup, target="", password="", environment={})
+        backup = self.backup and replace(
+            self.backup, target=without_credentials(self.backup.target), password="", environment={}
+        )
         record = codec.encode(replace(self, services=services, proxies=proxies, builds=(), trees={}, backup=backup))
         return json.dumps({key: value for key, value in record.items() if key != "uncopied"}, sort_keys=True)
 

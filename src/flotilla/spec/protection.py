@@ -66,6 +66,10 @@ class BackupSettings:
         default=None,
     )
 
+    def locate_repository(self, application: str) -> str:
+        """Return where an application's repository is, as restic takes it."""
+        return f"{self.target.rstrip('/')}/{application}"
+
     @property
     def keep_seconds(self) -> int | None:
         """The seconds that ``keep`` stands for; 0 for ever, None if it is invalid."""

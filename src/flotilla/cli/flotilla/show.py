@@ -29,9 +29,10 @@ def print_records(context: Context, records: Sequence[Mapping[str, object]], row
 
 
 def _state(unit: StoredUnit, replica: Replica) -> str:
-    ended = "completed" if unit.state == "launched" else "stopped"
+    is_due = not unit.up and len(unit.replicas) <= 1  # a global unit is not up while any of its replicas is not
+    ended = "stopped" if unit.state != "launched" else "waiting" if is_due else "completed"
     if not replica.machine:
-        return "waiting" if unit.state == "launched" and not unit.up else ended
+        return ended
     if replica.active == "deactivating" or replica.sub == "exited":
         return "exited" if replica.sub == "exited" else "stopping"
     if replica.outdated and replica.active in ("active", "reloading"):

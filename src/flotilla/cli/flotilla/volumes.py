@@ -74,8 +74,10 @@ def _describe_state(context: Context, status: VolumeStatus) -> str:
     volume = status.volume
     if status.is_lost:
         return "lost" if status.present else "machine away"
+    if volume.target == volume.machine:
+        return "moving into the pool"
     if volume.target:
-        return f"moving to {context.session.short_name(volume.target)}"
+        return f"moving to {context.session.host(volume.target) or volume.target}"
     if volume.kept_until:
         return f"old copy, kept until {time_text(volume.kept_until)}"
     if status.kind == STANDBY and status.standby:
@@ -83,6 +85,11 @@ def _describe_state(context: Context, status: VolumeStatus) -> str:
     if status.units:
         return "in use, global" if status.kind == GLOBAL else "in use"
     return "set aside" if volume.copy_of else "unmanaged" if status.kind == UNMANAGED else "unused"
+
+
+def _describe_size(status: VolumeStatus) -> str:
+    """A standby copy has the size of its volume's record, which may be gone."""
+    return "unknown" if status.kind == STANDBY and not status.volume.size else size_text(status.volume.size)
 
 
 def _describe_verifications(status: VolumeStatus) -> str:
@@ -100,7 +107,7 @@ def ls_command(context: Context) -> int:
     statuses = [one for one in statuses if one.volume.name in names]
     rows = [
         [
-            *(one.volume.name, one.volume.application, one.host, size_text(one.volume.size)),
+            *(one.volume.name, one.volume.application, one.host, _describe_size(one)),
             *(_describe_state(context, one), one.at_risk, _describe_verifications(one)),
         ]
         for one in statuses
@@ -196,7 +203,7 @@ def _follow_move(context: Context, plan: MovePlan, status: VolumeStatus) -> int:
 def _describe_loss(status: VolumeStatus) -> str:
     """Return what the removal of a row of ``volume ls`` loses."""
     volume, standby = status.volume, status.standby or StandbyStatus()
-    said = f"{volume.name} on {status.host} ({size_text(volume.size)})"
+    said = f"{volume.name} on {status.host} ({_describe_size(status)})"
     if status.kind == STANDBY:
         return f"{said}: the standby copy of {time_text(standby.time)} is deleted"
     if not status.present or (is_folder(volume.name) and not volume.copy_of):
@@ -208,7 +215,9 @@ def _describe_loss(status: VolumeStatus) -> str:
     parts.append(
         f"the backup of {time_text(status.backup)} stays" if status.backup else "the cluster knows of no backup"
     )
-    parts += [f"{', '.join(status.units)} will start without them"] if status.units else []
+    if status.units:
+        effect = "will start without them" if status.is_lost else "uses it, so this is refused unless it is empty"
+        parts.append(f"{', '.join(status.units)} {effect}")
     return f"{said}: {'; '.join(parts)}"
 
 

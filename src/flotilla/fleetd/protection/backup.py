@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from ...common.data_calls import CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
+from ...common.machine_requests import MachineRequest
 from ...common.protection import CHECK, LIVE, SNAPSHOT, STOP, Backup, Protection
 from ...common.volumes import Volume, advise_on_loss, size_text, time_text
 from ...plan.backups import choose_method, has_snapshots, list_dumps
@@ -107,6 +108,19 @@ async def _save_parts(run: Run, calls: Mapping[str, SaveVolumes], method: str) -
     return replace(backup, volumes=volumes, local_to=max(part.local_to for part in parts))
 
 
+async def _open_repository(run: Run, machine: str, call: ListBackups) -> str:
+    """Return the address of a repository that takes a backup, and record whether the earlier ones can be read."""
+    try:
+        listing = await run.leader.call(machine, call)
+    except WorkError:
+        if call.known and not run.leader.lost(machine):  # it may only be full
+            report = await run.leader.ask(machine, MachineRequest.of(replace(call, prepare=False)))
+            await run.change(lambda record: replace(record, unreadable="; ".join(report.errors)))
+        raise
+    await run.change(lambda record: replace(record, unreadable=""))
+    return listing.address
+
+
 async def make_backup(run: Run) -> None:
     """Back up all data of an application, and remove the backups that have expired."""
     await run.start_services()  # an earlier leader may have stopped them
@@ -116,7 +130,7 @@ async def make_backup(run: Run) -> None:
     await _find_global_data(run)
     calls, file = _list_calls(run), run.deployment.backup_settings
     known = run.record.get_repository_in_use(one for call in calls.values() for one in call.volumes)
-    address = (await run.leader.call(min(calls), ListBackups(file, prepare=True, known=known))).address
+    address = await _open_repository(run, min(calls), ListBackups(file, prepare=True, known=known))
     backup = await _save_parts(run, calls, choose_method(run.deployment))
     try:
         await run.start_services()
@@ -125,7 +139,9 @@ async def make_backup(run: Run) -> None:
     keep_from = compute_keep_from(run.record, settings.keep_seconds or 0, backup.time)
     warning = await run.leader.call(min(calls), CommitBackup(file, run.token, backup, keep_from))
     ended = {kind: one for kind, one in run.record.ended.items() if kind != CHECK or address == run.record.repository}
-    await run.change(lambda record: replace(record, backup=backup, repository=address, warning=warning, ended=ended))
+    await run.change(
+        lambda record: replace(record, backup=backup, repository=address, warning=warning, ended=ended, rewound={})
+    )
     names = ", ".join(sorted({one.name for one in backup.volumes}))
     result = [f"The backup of {time_text(backup.time)} is in {address}: {names} ({size_text(backup.size)})."]
     result += [f"warning: it is on the disk of {run.image.host_name(backup.local_to)}, and lost with it"] * bool(
@@ -138,3 +154,4 @@ async def check_repository(run: Run) -> None:
     """Have a machine read all of an application's repository."""
     await run.note(progress="Reading all of the repository")
     await run.leader.call(rank_readers(run.image, run.name)[0], CheckRepository(run.deployment.backup_settings))
+    await run.change(lambda record: replace(record, unreadable=""))

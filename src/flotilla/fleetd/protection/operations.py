@@ -25,16 +25,19 @@ from ...common.volumes import BACKUP, STANDBY
 from ...plan.backups import choose_method
 from ...spec.deployment import Deployment
 from ..engine.engine import Engine
+from ..engine.image import Image
 from ..host import calendar
 from ..releases.admission import Admission
 from ..releases.store import ReleaseStore
 from ..runtime.tasks import cancel_and_wait
 from ..volumes.leader import Leader, WorkError, read_current
-from ..volumes.migrations import list_pending
+from ..volumes.migrations import has_stopped_service, list_pending
 from ..volumes.store import Ask
+from ..volumes.users import Users
 from . import backup, restore, verify
 from .requests import begin, may_interrupt, write_protection
-from .run import InterruptedOperationError, Run, has_stopped_service
+from .restore_plan import is_lost
+from .run import InterruptedOperationError, Run
 
 log = logging.getLogger(__name__)
 LOOK_SECONDS = 1.0  # least time between two looks at what is due
@@ -49,6 +52,8 @@ class Schedule(NamedTuple):
 
     events: Mapping[str, str]
     stops: bool = False
+    target: str = ""
+    """The address of the repository."""
 
 
 def read_schedule(deployment: Deployment) -> Schedule:
@@ -56,7 +61,27 @@ def read_schedule(deployment: Deployment) -> Schedule:
     times = deployment.verify.times if deployment.verify else ""
     events = {BACKUP: deployment.backup.times, CHECK: "", VERIFY[BACKUP]: times} if deployment.backup else {}
     events |= {VERIFY[STANDBY]: times} if any(one.standby for one in deployment.services) else {}
-    return Schedule(events, choose_method(deployment) == STOP)
+    address = deployment.backup.locate_repository(deployment.name) if deployment.backup else ""
+    return Schedule(events, choose_method(deployment) == STOP, address)
+
+
+def awaits_data(image: Image, application: str) -> bool:
+    """Whether a volume that an application's services use is lost, or moving."""
+    return any(is_lost(one, image) or one.stopped for one in Users(image).list_data(application))
+
+
+def is_suspect(record: Protection) -> bool:
+    """Whether a repository has failed its last check, or since then a restore has not got its data from it."""
+    check, last = record.ended.get(CHECK), record.ended.get(RESTORE)
+    if (
+        last
+        and last.error
+        and last.plan.origin == BACKUP
+        and not last.stage
+        and not (check and check.begun > last.ended)
+    ):
+        return True
+    return bool(record.get_error(CHECK))
 
 
 def find_base(record: Protection, kind: str, now: float) -> float:
@@ -221,12 +246,13 @@ class Operations:
     async def _list_due(self, record: Protection, schedule: Schedule, now: float) -> dict[str, float]:
         """Return when each kind of operation is due next, the most urgent kind first."""
         image, name = self._engine.image, record.application
-        due = {MIGRATE: 0.0} if list_pending(image, name) and not has_stopped_service(image, name) else {}
+        can_migrate = list_pending(image, name) and not (has_stopped_service(image, name) or awaits_data(image, name))
+        due = {MIGRATE: 0.0} if can_migrate else {}
         for kind, event in schedule.events.items():
-            if kind in (CHECK, VERIFY[BACKUP]) and not record.backup:
+            if kind in (CHECK, VERIFY[BACKUP]) and (not record.backup or record.has_new_target):
                 continue
             if kind == CHECK:
-                due[kind] = 0 if record.get_error(kind) else find_base(record, kind, now) + CHECK_SECONDS
+                due[kind] = 0 if is_suspect(record) else find_base(record, kind, now) + CHECK_SECONDS
             elif event:
                 # a backup whose event has no further time is due daily
                 base = find_base(record, kind, now)
@@ -236,9 +262,13 @@ class Operations:
     async def _begin_due(self, name: str, schedule: Schedule) -> float:
         image, now = self._engine.image, time.time()
         stored = image.get_protection(name)
-        ended = {kind: one for kind, one in stored.ended.items() if kind in (*schedule.events, RESTORE, MIGRATE)}
+        # a repetition that the loss of a machine has ended begins again as soon as the data are back
+        is_cut = stored.get_error(MIGRATE) and list_pending(image, name) and awaits_data(image, name)
+        kinds = {*schedule.events, RESTORE, *([] if is_cut else [MIGRATE])}
+        ended = {kind: one for kind, one in stored.ended.items() if kind in kinds}
         is_new = BACKUP in schedule.events and not stored.backup_due
         record = replace(stored, ended=ended, since=(now if is_new else stored.since or now) if schedule.events else 0)
+        record = replace(record, target=schedule.target)
         due = await self._list_due(record, schedule, now)
         record = replace(record, backup_due=due.get(BACKUP, 0))
         times = {kind: delay_retry(record, kind, moment, schedule.stops) for kind, moment in due.items()}

@@ -145,9 +145,9 @@ class Requests:
                 f" volume cp FOLDER {lost[0]}:', or begin without them: 'flotilla volume rm {lost[0]}'"
             )
         if origin == BACKUP:
-            copy = restore_plan.choose_backup(
-                await self._list(image, deployment, settings, request.machine), request, settings
-            )
+            listing = await self._list(image, deployment, settings, request.machine)
+            until = request.until or restore_plan.choose_time(image, deployment.name, listing)
+            copy = restore_plan.choose_backup(listing, replace(request, until=until), settings)
         else:
             copy = restore_plan.find_copy(image, replace(request, origin=origin))
         if copy.plan.origin == STANDBY and request.until and int(copy.plan.time) > request.until:
@@ -169,6 +169,8 @@ class Requests:
             _release, deployment = await read_current(self._etcd, image, request.application)
             if request.kind == RESTORE:
                 operation = replace(operation, plan=await self._plan_restore(image, request, deployment, now))
+            elif (own := image.applications.get(request.application)) and own.clone:
+                raise RefusedError(f"a clone has neither backups nor a standby: give -p {own.clone.source}")
             else:
                 _require_copy(request.kind, deployment)
             if request.dry_run or await write_protection(self._etcd, image, begin(record, operation)):

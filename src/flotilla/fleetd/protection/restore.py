@@ -13,20 +13,21 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 
 from ...common.data_calls import InstallVolumes, StageVolumes
-from ...common.machine_requests import Call
+from ...common.machine_requests import ENTER_POOL, Call, VolumeTask
 from ...common.protection import COMMITTED, RESTORE, STAGED, RestorePlan
-from ...common.volumes import BACKUP, advise_on_loss, format_aside_label
+from ...common.volumes import advise_on_loss, format_aside_label
 from ...spec import order
 from ..cluster.model import Unit
-from ..volumes.leader import WorkError, run_together
+from ..volumes.leader import WorkError, generations, run_together
 from ..volumes.migrations import list_pending
-from ..volumes.store import write_records
+from ..volumes.store import VolumeStore, write_records
 from ..volumes.users import RefusedError, Users
 from .requests import put_protection
-from .restore_plan import list_commit
+from .restore_plan import list_commit, note_restore
 from .run import Run, list_running
 
 #: Of the exchange, whose answer may only have been lost.
@@ -48,11 +49,9 @@ def _list_users(run: Run, plan: RestorePlan) -> list[Unit]:
 async def _commit(run: Run, plan: RestorePlan) -> None:
     engine = run.leader.engine
     while run.operation.stage != COMMITTED:
-        restored = time.time() if plan.origin == BACKUP else run.record.restored
         new, gone, copies = list_commit(run.image, plan)
-        record = put_protection(
-            engine.keys, replace(run.record, restored=restored, operation=replace(run.operation, stage=COMMITTED))
-        )
+        committed = replace(run.record, operation=replace(run.operation, stage=COMMITTED))
+        record = put_protection(engine.keys, note_restore(committed, plan, time.time()))
         await engine.await_write(write_records(run.leader.etcd, run.image, new, gone, run.guards, copies, [record]))
 
 
@@ -96,6 +95,24 @@ async def _exchange(run: Run, plan: RestorePlan, label: str) -> None:
             return
 
 
+async def _advise_on_return(run: Run, plan: RestorePlan, label: str) -> str:
+    """Return the end of a message that says how to get the replaced data back; "" if none were set aside."""
+    store = VolumeStore(run.leader.etcd, run.image.keys, run.leader.ask)
+    await store.take_inventory(plan.machines)
+    volumes = (await store.read_image(["volume"])).volumes.values()
+    kept = sorted(one.name for one in volumes if run.name and (one.application, one.label) == (run.name, label))
+    return f", or go back with 'flotilla -p {run.name} restore --from {kept[0]}'" if kept else ""
+
+
+async def _join_in_pool(run: Run, plan: RestorePlan) -> None:
+    """Bring all volumes with a standby into one subvolume now, as the services would have to stop again for that."""
+    own, joined = Users(run.image).protected.get(run.name), {one.volume.key for one in plan.volumes if one.in_pool}
+    if own and not (own.error or plan.left or all(one.key in joined for one in own.volumes)):
+        with suppress(WorkError):  # the next standby copy tries it again, and reports why it fails
+            task = VolumeTask(ENTER_POOL, run.name, final=True, volumes=generations(own.volumes))
+            await run.leader.do(own.machine, [task])
+
+
 async def restore(run: Run) -> None:
     """Give volumes the data of the operation's plan, and set aside what they have."""
     plan, label = run.operation.plan, format_aside_label(run.operation.begun)
@@ -109,11 +126,15 @@ async def restore(run: Run) -> None:
             await run.leader.discard(plan)
             raise WorkError(f"{error}. Nothing was replaced.") from None
     await _exchange(run, plan, label)
+    await _join_in_pool(run, plan)
     result = [f"{', '.join(sorted({one.volume.name for one in plan.volumes}))}: now with the data of {plan.title}."]
     if run.name and run.list_units() and not run.operation.stopped and not run.operation.result:
         result.append(f"The services were stopped, and stay so: run 'flotilla -p {run.name} start'.")
     await run.note(result=tuple(result))
-    await run.start_services(waits=not plan.left)
+    try:
+        await run.start_services(waits=not plan.left)
+    except WorkError as error:
+        raise WorkError(f"{error}{await _advise_on_return(run, plan, label)}") from None
     if plan.left:
         raise WorkError(f"Services still wait for {plan.left[0]}: {advise_on_loss(plan.left[0], run.name)}")
 

@@ -15,6 +15,7 @@ from ...common.protection import (
     VOLUME,
     BackupList,
     OperationRequest,
+    Protection,
     RestoredVolume,
     RestorePlan,
     SavedVolume,
@@ -61,6 +62,27 @@ def choose_backup(listing: BackupList, request: OperationRequest, settings: str)
     backup = earlier[-1]
     plan = RestorePlan(BACKUP, name, time=backup.time, settings=settings)
     return Copy(plan, [(one.name, one) for one in backup.volumes], listing.local_to, backup.migrations)
+
+
+def choose_time(image: Image, application: str, listing: BackupList) -> float:
+    """Return the time of the backup that lost volumes have last gone on from; 0 if that is the newest."""
+    record = image.get_protection(application)
+    if not (record.backup and listing.backups and listing.backups[-1].time == record.backup.time):
+        return 0
+    lost = (one for one in image.volumes.values() if is_lost(one, image) and record.backup.has(one))
+    times = [record.rewound.get(one.id, 0) for one in lost]
+    return max(times) if times and all(times) else 0
+
+
+def note_restore(record: Protection, plan: RestorePlan, now: float) -> Protection:
+    """Return an application's record once a restore has taken effect. A standby copy continues the data it is of."""
+    if plan.origin == STANDBY:
+        return record
+    ids = {one.volume.id for one in plan.volumes} - {""}
+    rewound = {key: time for key, time in record.rewound.items() if key not in ids}
+    if plan.origin == BACKUP and record.backup and plan.time < record.backup.time:
+        rewound |= dict.fromkeys(ids, plan.time)
+    return replace(record, rewound=rewound, restored=now if plan.origin == BACKUP else record.restored)
 
 
 def find_standby(image: Image, application: str, machine: str = "") -> StoredSnapshot | None:
@@ -312,6 +334,19 @@ class _Planner:
         if undone := sorted(self._users.units[name].mark("Service") for name in plan.volumes[0].volume.undone):
             yield f"{', '.join(undone)} will run again, as these data may lack it; to avoid it, roll back first."
 
+    def _warn(self, plan: RestorePlan) -> Iterator[str]:
+        record = self._image.get_protection(self._name)
+        if (last := record.verified.get(plan.origin)) and last.error:
+            why = last.error.partition("\n")[0]
+            yield f"warning: the last verification of its {plan.origin}, at {time_text(last.time)}, has failed: {why}"
+        replaced = [old for one in plan.volumes if (old := self._current.get((one.replaces, one.volume.name)))]
+        lost = {one.name for one in replaced if is_lost(one, self._image)}
+        if plan.origin == BACKUP and lost and (sound := sorted({one.name for one in replaced} - lost)):
+            yield (
+                f"{', '.join(sound)} is not lost, and goes back too, so all data are from one time. To keep it, run"
+                f" 'flotilla -p {self._name} restore {' '.join(sorted(lost))}' instead."
+            )
+
     def plan(self) -> RestorePlan:
         if self._copy.machine and self._image.is_gone(self._copy.machine):
             raise RefusedError(
@@ -323,7 +358,7 @@ class _Planner:
         left = self._list_left(volumes)
         lost = tuple(one.name for one in left if is_lost(one, self._image) and self._users.of([one]))
         plan = replace(self._copy.plan, volumes=volumes, left=lost)
-        return replace(plan, lines=tuple(self._explain(plan, left)))
+        return replace(plan, lines=(*self._explain(plan, left), *self._warn(plan)))
 
 
 def succeed(old: Volume, machine: str, now: float) -> Volume:

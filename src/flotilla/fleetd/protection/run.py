@@ -23,7 +23,7 @@ from ..cluster.model import INACTIVE, LAUNCHED, LOADED, JobState, Unit, encode_u
 from ..engine.image import Image
 from ..releases.observe import observe, with_names
 from ..volumes.leader import Leader, WorkError, read_current
-from ..volumes.migrations import list_pending
+from ..volumes.migrations import has_stopped_service, list_pending
 from .requests import write_protection
 
 #: Seconds that services may take to stop, beside their own grace.
@@ -48,12 +48,6 @@ def list_running(image: Image, names: Collection[str]) -> list[str]:
     told = (key for key, one in image.assigns.items() if one.desired == LAUNCHED and not image.is_gone(key[0]))
     active = (key for key, one in image.states.items() if one.active not in ("inactive", "failed"))
     return sorted({name for _machine, name in (*told, *active) if name in names})
-
-
-def has_stopped_service(image: Image, application: str, besides: Collection[str] = ()) -> bool:
-    """Whether a person has stopped a service with data, without which a migration could not run."""
-    own = (one for one in image.units.values() if one.application == application and one.name not in besides)
-    return any(one.desired == LOADED and one.needs.data and not one.is_job for one in own)
 
 
 class Run:

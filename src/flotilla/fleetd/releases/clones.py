@@ -31,9 +31,10 @@ def _describe_snapshot(origin: str, own: Protected, machine: str, time: float) -
 def list_copies(image: Image, source: Deployment) -> dict[str, RestorePlan]:
     """Return by origin the copies of an application that a clone could begin with now, the best first. Pure."""
     name, users, copies = source.name, Users(image), {}
-    own, backup = users.protected.get(name), image.get_protection(name).backup
+    own, record = users.protected.get(name), image.get_protection(name)
+    backup = None if record.has_new_target else record.backup
     if own and (here := image.snapshots.get((own.machine, name))) and here.is_of(own.volumes):
-        is_busy = any(one.token or one.missing for one in own.volumes) or image.get_protection(name).lock
+        is_busy = any(one.token or one.missing for one in own.volumes) or record.lock
         if not (is_busy or image.is_gone(own.machine) or own.machine in image.draining):
             copies[SNAPSHOT] = _describe_snapshot(SNAPSHOT, own, own.machine, 0)
     if own and own.copy and not image.is_gone(own.copy.machine):

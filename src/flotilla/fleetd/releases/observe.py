@@ -20,6 +20,7 @@ from ...common.unit.file import runs_once
 from ...common.unit.progress import DONE, ENDED, has_failed
 from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Target, Unit, UnitState
 from ..engine.image import Image
+from ..volumes.migrations import list_pending
 
 
 def _record(image: Image, unit: Unit) -> records.Unit:
@@ -34,6 +35,11 @@ def _pick_error(state: UnitState, unit: Unit | None) -> str:
     return "" if unit and 0 < state.error_revision < unit.revision else state.error
 
 
+def _is_unstarted(state: UnitState, unit: Unit) -> bool:
+    """Whether a machine has yet to start a launched unit. A job that runs again has the same hash as its last run."""
+    return state.job == LOADED or (unit.is_job and state.done not in (0, unit.revision))
+
+
 def observe(image: Image, names: Collection[str]) -> Observation:
     """Return what the API would say of these units, and of all machines."""
     units = {name: _record(image, image.units[name]) for name in names if name in image.units}
@@ -43,7 +49,7 @@ def observe(image: Image, names: Collection[str]) -> Observation:
             *(name, machine, state.hash, state.load, state.active, state.sub),
             error=_pick_error(state, image.units.get(name)),
             digest=state.digest,
-            unstarted=state.job == LOADED and name in launched,
+            unstarted=name in launched and _is_unstarted(state, image.units[name]),
         )
         for (machine, name), state in image.states.items()
         if name in names
@@ -128,7 +134,7 @@ def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUni
     states: dict[str, list[records.UnitState]] = {}
     for state in seen.states:
         states.setdefault(state.name, []).append(state)
-    units = []
+    units, pending = [], {name for one in applications for name in list_pending(image, one)}
     for name, unit in sorted(image.units.items()):
         options = unit.options if owners[name] else ()
         stored = StoredUnit(name, unit.desired, options, owners[name], unit.mark("Service"), claims=unit.claims)
@@ -141,7 +147,7 @@ def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUni
             step = judge(Action(name, "none", unit.desired, unit.options, record), replace(seen, states=own))
             stored = replace(
                 stored,
-                up=step.kind in (DONE, ENDED),
+                up=step.kind in (DONE, ENDED) and name not in pending,
                 unplaced=record.has_no_place,
                 reason=with_names(image, record.reason) if record.reason else "",
                 replicas=tuple(_replica(image.states[one.machine_id, name], record.hash) for one in own),

@@ -52,6 +52,7 @@ from ..cluster.remote_exec import Request, ask_machine, execute
 from ..engine.engine import Engine
 from ..runtime.tasks import cancel_and_wait
 from ..volumes.leader import Leader, WorkError
+from ..volumes.migrations import has_stopped_service, list_pending
 from . import clones, history, transition
 from .observe import FailureDetector, ends_running_job, find_exit, list_failed, observe, with_names
 from .store import ReleaseStore
@@ -344,13 +345,20 @@ class Phase:
         ids = sorted(machines)
         return dict(zip(ids, await asyncio.gather(*(self._leader.ask(one, request) for one in ids)), strict=True))
 
+    def _list_lacking_migrations(self) -> set[str]:
+        """Return those that have to run again as the data have gone back in time, if they can now."""
+        image = self._engine.image
+        can_run = self._status.state == DEPLOYING and not has_stopped_service(image, self._name)
+        return list_pending(image, self._name) if can_run else set()
+
     async def _store_units(self, release: Release, step: Sequence[Action], claims: Mapping[str, Claims]) -> None:
         # A machine that has given up an update tries it again when the unit has another revision.
         given_up = {state.name for state in self._engine.image.states.values() if state.given_up}
         # A unit that a person has destroyed and submitted again has lost its claims.
         stored = self._engine.image.units
         unclaimed = {name for name in claims if name in stored and stored[name].claims != claims[name]}
-        changed = [one for one in step if one.kind != "none" or one.name in given_up or one.name in unclaimed]
+        again = given_up | unclaimed | self._list_lacking_migrations()
+        changed = [one for one in step if one.kind != "none" or one.name in again]
         started = {action.name for action in changed}.intersection(release.migrations)
         if started and self._status.state == DEPLOYING:
             services = {unit.service for unit in release.units if unit.name in started}

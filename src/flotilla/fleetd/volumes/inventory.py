@@ -137,7 +137,8 @@ class _Reconciler:
         namesakes = [one for one in image.volumes.values() if one.name == own.name]
         if (record := next((one for one in namesakes if one.id == own.id), None)) is None:
             # a service that has gone on without these data must not be drawn back to them
-            is_free = not self._users.of(namesakes) and own.key not in image.found
+            is_given_up = own.key in image.found and not own.copy_of  # a copy may be found before it has its marker
+            is_free = not (self._users.of(namesakes) or is_given_up)
             self.result.new += [replace(own, recovered=True)] * is_free
             return is_free
         has_new_id = noted.machine == record.machine and image.is_gone(record.machine)  # its disk was kept

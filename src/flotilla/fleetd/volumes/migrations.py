@@ -6,9 +6,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
-from ..cluster.model import LAUNCHED, Target, Unit
+from ..cluster.model import LAUNCHED, LOADED, Target, Unit
 from ..engine.image import Image
 
 
@@ -25,6 +25,12 @@ def list_pending(image: Image, application: str) -> set[str]:
         if undone
         else set()
     )
+
+
+def has_stopped_service(image: Image, application: str, besides: Collection[str] = ()) -> bool:
+    """Whether a person has stopped a service with data, without which a migration could not run."""
+    own = (one for one in image.units.values() if one.application == application and one.name not in besides)
+    return any(one.desired == LOADED and one.needs.data and not one.is_job for one in own)
 
 
 def list_applied(image: Image, application: str) -> dict[str, str]:

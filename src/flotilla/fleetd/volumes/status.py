@@ -105,13 +105,15 @@ def _judge_backup(volume: Volume, record: Protection, verified: Mapping[str, Ver
     failure = record.get_error(BACKUP) and f"its last backup has failed: {record.get_error(BACKUP)}"
     if record.backup is None or not record.backup.has(volume):
         return 0, failure
-    if verified.get(BACKUP, Verification()).error:
-        return 0, failure
+    if record.has_new_target:
+        return 0, failure or f"{record.target} has got no backup yet: run 'flotilla -p {record.application} backup'"
+    if record.unreadable or verified.get(BACKUP, Verification()).error:
+        return 0, failure or record.unreadable
     if record.get_error(CHECK):
         return 0, record.get_error(CHECK)
     if record.backup.local_to == volume.machine:
         return 0, failure or "its backups are on its own machine: give backup a target elsewhere"
-    return record.backup.time, failure or record.warning
+    return record.rewound.get(volume.id, record.backup.time), failure or record.warning
 
 
 class Statuses:

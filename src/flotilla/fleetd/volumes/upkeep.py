@@ -116,8 +116,17 @@ class VolumeUpkeep:
                 continue
             if volume.kept_until and users:
                 yield from self._old_copy_work(volume, users)
-            if users and not volume.used and (started := self._started(users, volume)) is not None:
-                yield key, (key, started), RETRY_SECONDS, partial(self._confirm, volume, bool(started))
+            if users and not volume.used:
+                yield from self._list_confirmation(volume, users)
+
+    def _list_confirmation(self, volume: Volume, users: Users) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
+        """That of a new clone's volume waits: the data are only a copy, and their database is still recovering."""
+        own = self._engine.image.applications.get(volume.application)
+        left = own.releases[0].created + SETTLE_SECONDS - time.time() if own and own.clone and own.releases else 0
+        if 0 < left <= SETTLE_SECONDS:
+            self._next_look = min(self._next_look, time.monotonic() + left)
+        elif (started := self._started(users, volume)) is not None:
+            yield volume.key, (volume.key, started), RETRY_SECONDS, partial(self._confirm, volume, bool(started))
 
     def _list_changed_machines(self) -> dict[str, set[object]]:
         """Return the machines that have come, or whose records have changed, since their last inventory."""

@@ -94,7 +94,7 @@ def name_backup_file(application: str) -> str:
 def build_backup_file(application: str, backup: BackupSettings) -> ClusterFile:
     """Return the file with an application's repository and its password."""
     variables = {**{key: str(value) for key, value in backup.environment.items()}, "RESTIC_PASSWORD": backup.password}
-    content = {"location": f"{backup.target.rstrip('/')}/{application}", "environment": variables}
+    content = {"location": backup.locate_repository(application), "environment": variables}
     return ClusterFile(name_backup_file(application), json.dumps(content, sort_keys=True), "0400")
 
 
