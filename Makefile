@@ -208,7 +208,7 @@ bench-healing: venv base ## idle processor time beside 051072ef, Swarm with a si
 	@$(BIN)/python tests/bench/bench_healing.py
 
 .PHONY: bench-volumes
-bench-volumes: venv base ## PostgreSQL with 1 GB under writes: what a standby costs, moves and failovers: about twenty minutes
+bench-volumes: venv base ## PostgreSQL with 1 GB under writes: what a standby costs, moves, clones and failovers: about forty minutes
 	$(BIN)/pytest -s tests/bench/bench_volumes.py
 
 # Both take packages from Debian's testing suite, which moves.

@@ -106,7 +106,8 @@ def test_a_damaged_repository_is_found_and_replaces_nothing(saved: Shop, server:
         assert "give backup another target" in saved.flotilla("verify", fails=True)
     assert "everything" in saved.flotilla("volume", "ls")
     deploy(saved, server, target=f"{server.settings['target']}/other")
-    saved.flotilla("backup")
+    wait("the new target", 30, lambda: "has got no backup yet" in saved.volumes()["shop_data"]["error"], pause=1)
+    saved.follow(saved.flotilla("volume", "ls"), "backup")
     saved.flotilla("verify")
     assert [bool(saved.volumes()["shop_data"][key]) for key in ("backup_verified", "error")] == [True, False]
 

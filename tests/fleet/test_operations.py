@@ -276,6 +276,19 @@ def test_lost_data_do_not_return_from_a_backup_that_a_restore_has_rejected(saved
     assert get_backup_time(saved) > first
 
 
+def test_a_restore_says_how_to_keep_the_volumes_that_are_not_lost(saved: Shop) -> None:
+    write(saved, 1, ("data", "new"))
+    saved.ok("up")
+    statuses = saved.cluster.api.volumes.statuses
+    wait("its use", SECONDS, lambda: all(one.volume.used for one in saved.cluster.run(statuses())), pause=0.05)
+    saved.ok("backup")
+    saved.cluster.volumes["a"].remove("shop_new")
+    wait("the loss", SECONDS, lambda: "is gone" in list_rows(saved)["shop_new"]["error"], pause=0.1)
+    hint = saved.ok("restore", "--dry-run").partition("To keep it, run 'flotilla ")[2].partition("'")[0]
+    saved.ok(*hint.split(), "--yes")
+    assert {name: one["generation"] for name, one in list_rows(saved).items()} == {"shop_data": 1, "shop_new": 2}
+
+
 def test_a_restore_fails_with_a_migration_that_it_repeats(saved: Shop) -> None:
     write(saved, 2)
     saved.ok("up")

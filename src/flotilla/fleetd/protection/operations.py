@@ -73,15 +73,9 @@ def awaits_data(image: Image, application: str) -> bool:
 def is_suspect(record: Protection) -> bool:
     """Whether a repository has failed its last check, or since then a restore has not got its data from it."""
     check, last = record.ended.get(CHECK), record.ended.get(RESTORE)
-    if (
-        last
-        and last.error
-        and last.plan.origin == BACKUP
-        and not last.stage
-        and not (check and check.begun > last.ended)
-    ):
-        return True
-    return bool(record.get_error(CHECK))
+    is_unfetched = last and last.error and last.plan.origin == BACKUP and not last.stage
+    failed_at = last.ended if last and is_unfetched else 0
+    return bool(record.get_error(CHECK)) or failed_at > (check.begun if check else 0)
 
 
 def find_base(record: Protection, kind: str, now: float) -> float:
