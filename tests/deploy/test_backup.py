@@ -96,6 +96,7 @@ def test_what_stays_behind_on_a_machine_with_a_standby_is_named(files: Files) ->
         ({"backup": {**BACKUP, "keep": 14}}, 'backup.keep is "14"'),
         ({"backup": {**BACKUP, "times": "0 3 * * *"}}, "calendar event"),
         ({"backup": {**BACKUP, "target": "./backups"}}, "absolute path"),
+        ({"backup": {**BACKUP, "target": "rclone::ftp,host=b,pass=staple:backups"}}, "in backup.environment"),
         ({"db": {"dump": "postgres"}}, "without the application's backup"),
         ({"backup": BACKUP, "db": {"dump": "pg_dump shop"}}, "neither postgres nor a mapping"),
         ({"backup": BACKUP, "db": {"dump": {"/other": "tar"}}}, "is in no volume"),

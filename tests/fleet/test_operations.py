@@ -289,6 +289,16 @@ def test_a_restore_says_how_to_keep_the_volumes_that_are_not_lost(saved: Shop) -
     assert {name: one["generation"] for name, one in list_rows(saved).items()} == {"shop_data": 1, "shop_new": 2}
 
 
+def test_lost_data_of_an_application_that_is_down_are_named(saved: Shop) -> None:
+    saved.ok("down")
+    assert not saved.ok("restore", "--lost", "--yes")
+    saved.cluster.run(saved.cluster.machines[0].die())
+    wait("the loss", SECONDS, lambda: "machine away" in saved.ok("volume", "ls"), pause=0.1)
+    assert "shop has lost data, and is left out" in saved.ok("restore", "--lost", "--yes")
+    saved.ok("restore", "--yes")
+    assert not saved.ok("restore", "--lost", "--yes")
+
+
 def test_a_restore_fails_with_a_migration_that_it_repeats(saved: Shop) -> None:
     write(saved, 2)
     saved.ok("up")
@@ -304,6 +314,8 @@ def test_up_runs_a_migration_that_the_data_lack(saved: Shop, monkeypatch: pytest
     saved.ok("restore", "--yes")
     saved.ok("start", "db")
     assert ("completed" in saved.ok("ps"), saved.starts(MIGRATE)) == (False, 2)
+    (listed,) = json.loads(saved.ok("ls", "--format=json"))
+    assert (listed["units_up"], listed["units"]) == (2, 3)
     saved.ok("up")
     assert ("completed" in saved.ok("ps"), saved.starts(MIGRATE)) == (True, 3)
 

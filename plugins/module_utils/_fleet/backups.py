@@ -24,7 +24,15 @@ from .._common.protection import (
     Protection,
     RestorePlan,
 )
-from .._common.volumes import BACKUP, RECORDED, STANDBY, Verification, VolumeList, VolumeStatus, format_iso_time
+from .._common.volumes import (
+    BACKUP,
+    STANDBY,
+    Verification,
+    VolumeList,
+    VolumeStatus,
+    format_iso_time,
+    list_lost,
+)
 from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
 from .client import fleet_client
@@ -86,16 +94,10 @@ def _parse_time(text: str) -> float:
         raise OptionError(f"time is {text!r}: give one in ISO 8601, such as 2026-12-20T10:00:00+01:00") from None
 
 
-def _list_lost(own: t.Sequence[VolumeStatus]) -> set[tuple[str, str]]:
-    """Return the keys of the lost volumes that services wait for; of all lost ones if the application is down."""
-    is_down = not any(one.units for one in own)
-    return {one.volume.key for one in own if one.is_awaited or (is_down and one.kind == RECORDED and one.is_lost)}
-
-
 def _repairs(plan: RestorePlan, own: t.Sequence[VolumeStatus]) -> bool:
     """Whether a plan is for data that are missing. A lost volume that nothing needs any more replaces no sound ones."""
     replaced = {(one.replaces, one.volume.name) for one in plan.volumes}
-    return not own or any(one.is_awaited for one in own) or bool(replaced & _list_lost(own))
+    return not own or any(one.is_awaited for one in own) or bool(replaced & list_lost(own))
 
 
 def _is_restored(plan: RestorePlan, statuses: t.Sequence[VolumeStatus]) -> bool:
@@ -115,7 +117,7 @@ def restore(params: Params, check_mode: bool) -> dict[str, t.Any]:
     with closing(_Application(params)) as application:
         statuses = fetch(application.client, VolumeList, "POST", "/inventory").volumes
         own = [one for one in statuses if one.volume.application == application.name and not one.volume.copy_of]
-        if own and not (is_chosen or _list_lost(own)):
+        if own and not (is_chosen or list_lost(own)):
             return unchanged
         request = replace(protection.make_request(application.name, RESTORE), dry_run=True, origin=origin, until=until)
         request = replace(request, source=source * (origin == VOLUME), volumes=tuple(params["volumes"]))

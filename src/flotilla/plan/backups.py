@@ -65,6 +65,11 @@ def _find_dump_errors(service: Service, backup: BackupSettings | None) -> Iterat
 def _find_backup_errors(backup: BackupSettings, deployment: Deployment) -> Iterator[str]:
     if ":" not in backup.target and not backup.target.startswith("/"):
         yield f'backup.target is "{backup.target}": give an absolute path, or an address such as sftp:USER@HOST:/FOLDER'
+    if backup.target.startswith("rclone:") and "=" in backup.target.rpartition(":")[0]:
+        yield (
+            "backup.target has options of rclone, which may be secret, and a target is stored and shown as it is: give"
+            " them in backup.environment, as RCLONE_CONFIG_REMOTE_OPTION"
+        )
     if backup.keep_seconds is None:
         yield f'backup.keep is "{backup.keep}": give hours, days or weeks, such as 48h, 30d or 8w, or forever'
     for one in (mount for service in deployment.services for mount in data_mounts(service)):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -24,7 +24,7 @@ from ...common.protection import (
     carry_out,
     make_request,
 )
-from ...common.volumes import BACKUP, STANDBY, advise_on_loss, size_text, time_text
+from ...common.volumes import BACKUP, STANDBY, VolumeStatus, advise_on_loss, list_lost, size_text, time_text
 from ...deploy import operations
 from ...deploy.application import Application
 from ...deploy.errors import RefusedError
@@ -124,6 +124,24 @@ def _restore(context: Context, request: OperationRequest) -> None:
     run_operation(context, request.pin(plan))
 
 
+def _restore_lost(statuses: Sequence[VolumeStatus], restore: Callable[[str], None]) -> None:
+    """Restore each application that waits for lost data, and name those that have lost some and are not deployed."""
+
+    def restore_if_lost(application: str) -> None:
+        own = [one for one in statuses if one.volume.application == application]
+        if awaited := next((one.volume.name for one in own if one.is_awaited), ""):
+            if not application:
+                raise CtlError(f"{awaited} is lost, and belongs to no application: {advise_on_loss(awaited)}")
+            restore(application)
+        elif application and list_lost(own):
+            err(
+                f"{application} has lost data, and is left out because it is not deployed: run 'flotilla restore' in"
+                " the folder of its compose file, which says where its backups are"
+            )
+
+    _try_each(restore_if_lost, sorted({one.volume.application for one in statuses}))
+
+
 def restore_command(context: Context) -> int:
     given = context.arguments
     origin = given.source if given.source in ("", BACKUP, STANDBY) else VOLUME
@@ -141,20 +159,10 @@ def restore_command(context: Context) -> int:
         )
 
     statuses = context.cluster.take_inventory().volumes
-    if not given.lost:
+    if given.lost:
+        _restore_lost([one for one in statuses if context.given_name in ("", one.volume.application)], restore)
+    else:
         restore(context.name, _lend_settings(context) if origin in ("", BACKUP) else "")
-        return 0
-    lost = (one for one in statuses if one.is_awaited)
-    volumes = {
-        one.volume.application: one.volume.name for one in lost if context.given_name in ("", one.volume.application)
-    }
-
-    def restore_lost(application: str) -> None:
-        if not application:
-            raise CtlError(f"{volumes['']} is lost, and belongs to no application: {advise_on_loss(volumes[''])}")
-        restore(application)
-
-    _try_each(restore_lost, sorted(volumes))
     return 0
 
 

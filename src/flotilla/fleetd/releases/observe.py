@@ -134,7 +134,7 @@ def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUni
     states: dict[str, list[records.UnitState]] = {}
     for state in seen.states:
         states.setdefault(state.name, []).append(state)
-    units, pending = [], {name for one in applications for name in list_pending(image, one)}
+    units, pending = [], list_pending(image, *applications)
     for name, unit in sorted(image.units.items()):
         options = unit.options if owners[name] else ()
         stored = StoredUnit(name, unit.desired, options, owners[name], unit.mark("Service"), claims=unit.claims)

@@ -61,9 +61,6 @@ class ReleaseStore:
         self.etcd = files.etcd
         self.keys = files.keys
 
-    async def _image(self) -> Image:
-        return Image(self.keys, (await self._read())[0])
-
     async def _read(self, *more: str) -> tuple[list[e.KV], int]:
         """Return the records of units, machines and applications and of more kinds, and etcd's revision."""
         prefixes = [*map(self.keys.all, (*_KINDS, *more)), self.keys.notices]
@@ -126,7 +123,7 @@ class ReleaseStore:
 
     async def summaries(self) -> list[ApplicationSummary]:
         """Return all applications by name."""
-        image = await self._image()
+        image = Image(self.keys, (await self._read("volume"))[0])
         names = {*image.applications}
         units = observe.stored_units(image, names)
         summaries = []

@@ -12,16 +12,16 @@ from ..cluster.model import LAUNCHED, LOADED, Target, Unit
 from ..engine.image import Image
 
 
-def _list_migrations(image: Image, application: str) -> Iterator[Unit]:
-    own = (one for one in image.units.values() if one.application == application)
+def _list_migrations(image: Image, *applications: str) -> Iterator[Unit]:
+    own = (one for one in image.units.values() if one.application in applications)
     return (one for one in own if one.is_job and one.desired == LAUNCHED and not one.is_global)
 
 
-def list_pending(image: Image, application: str) -> set[str]:
+def list_pending(image: Image, *applications: str) -> set[str]:
     """Return the units that have to run again. Each new run has another revision, which ends that."""
     undone = {pair for volume in image.volumes.values() for pair in volume.undone.items()}
     return (
-        {one.name for one in _list_migrations(image, application) if (one.name, one.revision) in undone}
+        {one.name for one in _list_migrations(image, *applications) if (one.name, one.revision) in undone}
         if undone
         else set()
     )
