@@ -117,7 +117,8 @@ class Shop:
         return [one.text for one in (*notices.of_backups(image, time.time() + later), *notices.of_volumes(image))]
 
     def notices(self) -> list[str]:
-        return [notice.text for notice in notices.of_releases(self.cluster.run(self.cluster.store._image()))]
+        snapshot = self.cluster.run(self.cluster.store.read_snapshot("shop"))
+        return [notice.text for notice in notices.of_releases(snapshot.image)]
 
 
 @pytest.fixture
