@@ -18,7 +18,7 @@ from pathlib import Path
 from support import debian
 from support.wait import wait
 
-_PACKAGES = ("haproxy", "liblua5.3-0", "libopentracing-c-wrapper0", "libopentracing1")
+PACKAGES = ("haproxy", "liblua5.3-0", "libopentracing-c-wrapper0", "libopentracing1")
 
 
 def _answers(port: int) -> bool:
@@ -29,7 +29,7 @@ def _answers(port: int) -> bool:
 @contextlib.contextmanager
 def running_haproxy(file: Path, port: int) -> Iterator[None]:
     """Run it with a configuration, from when a port of 127.0.0.1 answers. Raises OSError if it cannot be had."""
-    root = debian.unpack(*_PACKAGES, suite="bookworm")
+    root = debian.unpack(*PACKAGES, suite="bookworm")
     environment = {**os.environ, "LD_LIBRARY_PATH": ":".join(map(str, root.glob("usr/lib/*-linux-gnu")))}
     program = os.environ.get("HAPROXY") or root / "usr/sbin/haproxy"
     with subprocess.Popen([program, "-db", "-f", file], env=environment) as process:

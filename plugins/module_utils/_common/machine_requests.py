@@ -176,11 +176,12 @@ class Image:
 
 @dataclass(frozen=True)
 class Listener:
-    """A TCP port that is taken, by a container of this name or else by this program."""
+    """A port that is taken, by a container of this name or else by this program."""
 
     port: int
     program: str = ""
     container: str = ""
+    protocol: str = "tcp"
 
 
 @dataclass(frozen=True)

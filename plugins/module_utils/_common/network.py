@@ -18,6 +18,12 @@ from . import codec
 
 #: The interface between machines, the bridge of a machine's containers, and what the engine calls that bridge.
 MESH, BRIDGE, ENGINE_NETWORK = "flotilla-mesh", "flotilla0", "flotilla"
+#: Carries connections to published ports between machines, inside the tunnels, which admit no client's address.
+PORTS_LINK = "flotilla-ports"
+#: The two ends of the link by which the first packet of such a connection, once the host's firewall has let it in,
+#: comes back to be forwarded.
+ADMIT_OUT, ADMIT_IN = "flotilla-admit0", "flotilla-admit1"
+INTERFACES = (MESH, BRIDGE, PORTS_LINK, ADMIT_OUT, ADMIT_IN)
 #: The option of that network by which docker 28 and newer let other machines reach its containers.
 GATEWAY_MODE = "com.docker.network.bridge.gateway_mode_ipv4"
 SETTINGS_FILE = "/etc/flotilla/network.json"
@@ -30,6 +36,11 @@ CERTIFICATES = "/run/flotilla-network/certificates"
 PROXY_DOWN = "/run/flotilla-network/proxy-down"
 #: Queries to port 53 of the resolver arrive here, so that port 53 stays free for the machine and its containers.
 RESOLVER_PORT = 61953
+#: The UDP port of ``PORTS_LINK``, at the machines' addresses in the network.
+PORTS_LINK_PORT = 61954
+#: Services see this in place of a client whose address cannot be kept, as that of an IPv6 client. It is of the retired
+#: range for 6to4 relays (RFC 7526), which nobody has and no program takes for private.
+RELAY_ADDRESS = "192.88.99.6"
 #: Connections to port 2379 of the resolver's address arrive here, at the gateway to the applications' keys in etcd.
 ETCD_GATEWAY_PORT = 61979
 ETCD_NAME = "etcd.flotilla.internal"
@@ -68,6 +79,11 @@ class NetworkSettings:
         """The address at which containers ask for names, the same on all machines."""
         return self.service_address(1)
 
+    @property
+    def placeholder(self) -> str:
+        """An address that nothing has, for packets that only need a route."""
+        return self.service_address(2)
+
 
 @dataclass(frozen=True)
 class Peer:
@@ -104,9 +120,10 @@ class Endpoint:
 
 @dataclass(frozen=True)
 class Endpoints:
-    """All of one machine."""
+    """All of one machine, with the kernel's id of the boot in which they run."""
 
     endpoints: tuple[Endpoint, ...] = ()
+    boot_id: str = ""
 
 
 @dataclass(frozen=True)
@@ -123,6 +140,8 @@ class NetworkService:
     :ivar socket_unit: its unit, if it reads the engine's socket and so sees the containers of one machine only
     :ivar etcd: whether it reaches its application's keys in etcd
     :ivar cloud_metadata: whether it reaches the metadata service of its machine's cloud
+    :ivar is_single: whether it has one replica, which calls others from the service's address
+    :ivar dnsrr: whether its names resolve to the addresses of its replicas, in place of the service's
     """
 
     name: str
@@ -137,6 +156,8 @@ class NetworkService:
     socket_unit: str = ""
     etcd: bool = False
     cloud_metadata: bool = False
+    is_single: bool = False
+    dnsrr: bool = False
 
 
 @dataclass(frozen=True)
@@ -167,7 +188,7 @@ NO_OPTIONS = RouteOptions()
 
 @dataclass(frozen=True)
 class Route:
-    """What the machines' proxy does with a port, or with one host name and path at a port.
+    """What the machines do with a port or a range of ports, or with one host name and path at a port.
 
     :ivar proxy: the name of the application's entry in ``service_proxies`` that it comes from
     :ivar announced: the name under which its replicas are announced; "" if it only redirects
@@ -178,6 +199,9 @@ class Route:
     :ivar redirect: the beginning of the URL to which requests are sent instead; a wildcard is the request's host
     :ivar challenges: the announced name of what answers a certificate authority for this host
     :ivar metadata: ``KEY=VALUE`` of the machines that serve it; empty for all
+    :ivar mode: http, tcp or udp
+    :ivar count: how many consecutive ports it has, from ``port`` and ``target`` on
+    :ivar is_forwarded: whether the kernel forwards it, with the client's address; the proxy serves all other routes
     """
 
     proxy: str
@@ -195,11 +219,25 @@ class Route:
     trusted_proxies: tuple[str, ...] = ()
     path: str = ""
     options: RouteOptions = NO_OPTIONS
+    count: int = 1
+    is_forwarded: bool = False
 
     @property
-    def key(self) -> tuple[str, int, str, str]:
+    def key(self) -> tuple[str, int, str, str, str]:
         """What only one route of a machine can have."""
-        return self.address, self.port, self.host, self.path
+        return self.address, self.port, self.host, self.path, self.protocol
+
+    @property
+    def protocol(self) -> str:
+        return "udp" if self.mode == "udp" else "tcp"
+
+    @property
+    def ports(self) -> range:
+        return range(self.port, self.port + self.count)
+
+    @property
+    def targets(self) -> range:
+        return range(self.target, self.target + self.count)
 
     @property
     def precedence(self) -> tuple[bool, bool, int, bool]:
@@ -215,12 +253,15 @@ class Route:
 
     def conflict(self, other: Route) -> str:
         """Return what both routes want and only one can have, such as "port 80"; "" if they can share a machine."""
-        if self.port != other.port or (self.address and other.address and self.address != other.address):
+        first = max(self.port, other.port)
+        if first >= min(self.port + self.count, other.port + other.count) or self.protocol != other.protocol:
+            return ""
+        if self.address and other.address and self.address != other.address:
             return ""
         if (self.host or self.path) and (self.host, self.path) == (other.host, other.path):
             return f"the path {self.host}{self.path}" if self.path else f"the host name {self.host}"
         shares = self.mode == other.mode == "http" and (self.address, self.tls) == (other.address, other.tls)
-        return "" if shares and (self.host, self.path) != (other.host, other.path) else f"port {self.port}"
+        return "" if shares and (self.host, self.path) != (other.host, other.path) else f"port {first}"
 
 
 @codec.exact

@@ -12,7 +12,7 @@ import json
 import re
 import typing as t
 
-from ...module_utils._common.network import BRIDGE, MESH
+from ...module_utils._common.network import INTERFACES, MESH
 from ...module_utils._common.reserved_ports import REPLICA_PORTS
 from .docker_values import OF_DOCKER
 from .hosts import Cluster, Controller, Host, address
@@ -105,7 +105,7 @@ def _own_addresses(host: Host) -> list[str]:
     return [
         one
         for interface, addresses in host.facts.get("interfaces", {}).items()
-        if not OF_DOCKER.match(interface) and interface not in (_bridge(host), BRIDGE, MESH)
+        if not OF_DOCKER.match(interface) and interface not in (_bridge(host), *INTERFACES)
         for one in addresses
         if not ipaddress.ip_address(one).is_link_local
     ]

@@ -13,9 +13,9 @@ from ipaddress import IPv4Network, ip_network
 
 from ...module_utils._common import codec
 from ...module_utils._common.network import (
-    BRIDGE,
     CONTROL_SOCKET,
     ETCD_GATEWAY_PORT,
+    INTERFACES,
     KEY_DIRECTORY,
     MESH,
     RESOLVER_PORT,
@@ -76,10 +76,10 @@ def _range(text: str) -> IPv4Network | None:
 def _taken(host: Host) -> t.Iterator[tuple[str, str]]:
     """Yield each network that a machine has or will have, with words for it."""
     for route in host.facts.get("networks", ()):
-        if route["interface"] not in (MESH, BRIDGE):
+        if route["interface"] not in INTERFACES:
             yield route["network"], f"the route to {route['network']} on {route['interface']}"
     for interface, addresses in host.facts.get("interfaces", {}).items():
-        yield from ((one, f"the address {one} of {interface}") for one in addresses if interface not in (MESH, BRIDGE))
+        yield from ((one, f"the address {one} of {interface}") for one in addresses if interface not in INTERFACES)
     for pool in host.values["docker_address_pools"]:
         yield str(pool.get("base")), "docker_address_pools"
     yield host.values["docker_bridge_address"], "docker_bridge_address"

@@ -141,6 +141,13 @@ argument_specs:
           another by name, at any port and from any machine, also those of other deployments. The default is
           C(DEPLOYMENT_default).
         type: dict
+      endpoint_mode:
+        description: >-
+          What its names resolve to: one address that never changes (V(vip)), or those of its replicas (V(dnsrr)), for
+          programs that compare the address of a caller with a name.
+        type: str
+        choices: ["vip", "dnsrr"]
+        default: "vip"
       internal:
         description: >-
           Whether its containers reach nothing but other services.
@@ -437,8 +444,12 @@ argument_specs:
         options:
           service:
             description: >-
-              Name of the service, which has C(announce). Only a redirect has none.
+              Name of the service. Only a redirect has none.
             type: str
+          target:
+            description: >-
+              Port of the containers, for a service of the same deployment. The default is the one in its C(announce).
+            type: int
           host:
             description: >-
               Host name whose requests go to the service, such as V(shop.example). Several hosts share a port. A service
@@ -491,16 +502,21 @@ argument_specs:
             description: >-
               Port to listen on. The default is 443 with C(tls), and 80 without.
             type: int
+          count:
+            description: >-
+              For a range, how many consecutive ports lead to as many of the containers. With C(mode) V(tcp) or V(udp).
+            type: int
+            default: 1
           address:
             description: >-
               Address to listen on. The default is all addresses.
             type: str
           mode:
             description: >-
-              Whether to balance and retry individual requests, or only connections. With V(grpc) the service speaks
-              HTTP/2 without TLS.
+              With V(http) the proxy balances and retries requests, and with V(grpc) the service speaks HTTP/2 without
+              TLS. With V(tcp) and V(udp) the kernel forwards connections, and the service sees the client's address.
             type: str
-            choices: ["http", "grpc", "tcp"]
+            choices: ["http", "grpc", "tcp", "udp"]
             default: "http"
       acme:
         description: >-

@@ -14,6 +14,7 @@ from functools import partial
 
 from ..plan.render.files import is_line
 from ..spec.container import ContainerConfig, Port, map_texts, merge_configs
+from ..spec.proxy import PORTS_MAX
 from ..spec.run_options import parse_seconds, parse_size
 from ..spec.service import PORT, Service
 from . import jobs, keys, options
@@ -67,8 +68,8 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
     own = ContainerConfig(
         container_name=f"{project.named(name)}-1" if once else None,  # its unit has no number
         ports=spans,
-        # The proxy publishes these, so the engine would not know them. Readers of its socket look for them there.
-        expose=sorted({str(entry["target"]) for entry in everywhere}),
+        # The cluster publishes these, so the engine would not know them. Readers of its socket look for them there.
+        expose=sorted({f"{entry['target']}/{entry['mode']}".removesuffix("/tcp") for entry in everywhere}),
         volumes=mounts.others,
         tmpfs=mounts.tmpfs,
         entrypoint=service.get("entrypoint"),
@@ -107,6 +108,7 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
         "schedule": service.get(jobs.SCHEDULE),
         "after": list(dict.fromkeys(map(project.named, waits_for))),
         "namespaces": {kind: project.named(other) for kind, other in joined(name, project.model["services"]).items()},
+        "endpoint_mode": "dnsrr" if deploy.get("endpoint_mode") == "dnsrr" else None,
         "constraints": _constraints(name, deploy.get("placement") or {}, report),
         "resources": resources,
         "parallel": None if once or parallel is None else int(parallel) or replicas,
@@ -169,8 +171,9 @@ def _read_plain_keys(name: str, services: Model, report: Report) -> t.Iterator[C
 def _ports(
     name: str, service: Model, on_machine: bool, report: Report
 ) -> tuple[list[str], list[Port], list[Description]]:
-    """Ports of the machine that runs the service, those that docker chooses, and ports of all
-    machines, with the ``target`` in the container.
+    """Return the ports of the machine that runs the service, those that docker chooses, and the ports of all machines.
+
+    The last are entries of ``listen`` without ``service``.
 
     :param on_machine: whether all are of the first kind
     """
@@ -180,6 +183,10 @@ def _ports(
     if service.get("ports") and service.get("network_mode") == "host":
         sentence = "ignored with network_mode host, so only the service's machine answers: remove one of the two"
         report.warn(f"services.{name}.ports", sentence)
+        return ports, spans, everywhere
+    if (count := len(service.get("ports") or ())) > PORTS_MAX:
+        hint = f"publish at most {PORTS_MAX}, or use network_mode: host in their place"
+        report.refuse(f"services.{name}.ports", f"{count} ports would each take sockets on every machine: {hint}")
         return ports, spans, everywhere
     for port in service.get("ports") or []:
         address, published = str(port.get("host_ip") or ""), str(port.get("published") or "")
@@ -194,11 +201,11 @@ def _ports(
                 ports.append(container if "/" in container else f"{container}/tcp")
             else:
                 spans.append(chosen)
-        elif on_machine or port.get("mode") == "host" or "/" in container or address not in _EACH_HAS:
+        elif on_machine or port.get("mode") == "host" or chosen.protocol == "sctp" or address not in _EACH_HAS:
             ports.append(f"{before}{published}:{container}")
         else:
             own = {"address": address} if _EACH_HAS[address] else {}
-            everywhere.append({"port": int(published), "target": int(port["target"]), **own})
+            everywhere.append({"port": int(published), "target": chosen.target, "mode": chosen.protocol, **own})
     _refuse_twice(name, ports, everywhere, report)
     return ports, spans, everywhere
 
@@ -206,8 +213,8 @@ def _ports(
 def _refuse_twice(name: str, ports: list[str], everywhere: list[Description], report: Report) -> None:
     """One without an address has the port at all addresses."""
     matches = [match for text in ports if (match := PORT.fullmatch(text)) and match["host"]]
-    taken = [(int(match["host"]), match["protocol"], (match["address"] or "").strip("[]")) for match in matches]
-    taken += [(entry["port"], None, entry.get("address", "")) for entry in everywhere]
+    taken = [(int(one["host"]), one["protocol"] or "tcp", (one["address"] or "").strip("[]")) for one in matches]
+    taken += [(entry["port"], entry["mode"], entry.get("address", "")) for entry in everywhere]
     for one, other in itertools.combinations(taken, 2):
         if one[:2] == other[:2] and (one == other or "" in (one[2], other[2])):
             hint = "keep one entry (use !override if they come from different files)"

@@ -15,7 +15,6 @@ from .templates import IN_VOLUMES, SUPPORTED, TEMPLATE
 
 #: Keys of a service whose values its program, or a reader of the engine's socket, gets to see.
 _SETTINGS = ("command", "dns", "entrypoint", "environment", "extra_hosts", "healthcheck", "labels")
-_SMTP = 25
 _TRAEFIK_NETWORK = re.compile(r"--providers\.docker\.network=\S+")
 
 
@@ -56,7 +55,7 @@ def _fixed_addresses(name: str, project: Project, mounted: Mapping[str, Mounts],
 
 
 def _judge_swarm_keys(name: str, model: Model, report: Report) -> None:
-    """Refuse those of Swarm's templates that are not filled in, and its DNS round robin."""
+    """Refuse those of Swarm's templates that are not filled in."""
     service = model["services"][name]
     volumes = [(model.get("volumes") or {}).get(one.get("source"), one) for one in service.get("volumes") or ()]
     for key, value in {**{key: service.get(key) for key in ("hostname", "environment")}, "volumes": volumes}.items():
@@ -64,11 +63,6 @@ def _judge_swarm_keys(name: str, model: Model, report: Report) -> None:
         for template in sorted({*TEMPLATE.findall("\n".join(_texts(value)))} - {*known}):
             hint = f"use one of .{', .'.join(known)}"
             report.refuse(f"services.{name}.{key}", f"Swarm's template .{template} is unsupported: {hint}")
-    if (service.get("deploy") or {}).get("endpoint_mode") == "dnsrr":
-        hint = f"remove it, and look up tasks.{name} for the addresses of all replicas"
-        report.refuse(
-            f"services.{name}.deploy.endpoint_mode", f"dnsrr is unsupported, as {name} has one address: {hint}"
-        )
 
 
 def _judge_paths(name: str, service: Model, report: Report) -> None:
@@ -87,25 +81,6 @@ def _judge_paths(name: str, service: Model, report: Report) -> None:
             report.warn(f"services.{name}.volumes", sentence)
 
 
-def _ports(name: str, service: Model, report: Report) -> None:
-    if service.get("network_mode") == "host" or (service.get("deploy") or {}).get("mode") == "global":
-        return
-    for port in service.get("ports") or ():
-        if (
-            port.get("mode") == "host"
-            or not port.get("published")
-            or port.get("host_ip") not in (None, "0.0.0.0", "::")
-        ):
-            continue
-        if port.get("protocol") == "udp":
-            hint = "give clients that machine's address, and write mode: host to confirm it"
-            report.warn(f"services.{name}.ports", f"UDP ports answer only on the machine that runs {name}: {hint}")
-        elif str(port["published"]) == str(_SMTP):
-            sentence = f"all clients of port {_SMTP} seem to come from a private address of the cluster"
-            hint = "a mail server may then relay for everybody, so write mode: host"
-            report.warn(f"services.{name}.ports", f"{sentence}: {hint}")
-
-
 def _judge_engine_networks(name: str, project: Project, mounts: Mounts, report: Report) -> None:
     """Warn if a program with the engine's socket is told the name of a network, as to start containers in it."""
     # traefik only chooses an address by it, and falls back to the one that a container has
@@ -122,8 +97,6 @@ def judge(project: Project, mounted: Mapping[str, Mounts], report: Report) -> No
     services = project.model["services"]
     for name, service in services.items():
         _fixed_addresses(name, project, mounted, report)
-        if not networks.describe(name, project).get("internal"):  # else it publishes none
-            _ports(name, service, report)
         if mounted[name].config.reads_socket:
             _judge_engine_networks(name, project, mounted[name], report)
         _judge_paths(name, service, report)

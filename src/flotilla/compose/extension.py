@@ -30,6 +30,7 @@ IN_COMPOSE = {
     "constraints.max_per_machine": "deploy.placement.max_replicas_per_node",
     "constraints.metadata": "deploy.placement.constraints",
     "constraints.spread_by": "deploy.placement.preferences",
+    "endpoint_mode": "deploy.endpoint_mode",
     "environment": "environment",
     "files": "configs or secrets",
     "global": "deploy.mode",

@@ -148,7 +148,7 @@ KEYS: dict[str, Key] = {
     "services.*.depends_on": Key("`after`: the other one is up, or healthy if it has a health check"),
     "services.*.depends_on.*.restart": _ignored("it keeps running while the other one is updated", False),
     "services.*.depends_on.*.condition": Key("`service_completed_successfully` makes the other one run `once`"),
-    "services.*.deploy.endpoint_mode": Key("`dnsrr` is refused: `tasks.NAME` has the addresses of all replicas"),
+    "services.*.deploy.endpoint_mode": Key("`endpoint_mode`: with `dnsrr` its names resolve to its replicas"),
     "services.*.deploy.labels": _option("--label"),
     "services.*.deploy.mode": Key("`global`; `replicated-job` and `global-job` run `once`"),
     "services.*.deploy.placement.constraints": Key(
@@ -240,7 +240,7 @@ KEYS: dict[str, Key] = {
     "services.*.ports": Key(
         "`service_proxies`: they answer on all machines. A start does not wait for them if all are at `127.0.0.1`"
     ),
-    "services.*.ports.mode": Key("`host`, like UDP and port ranges: `ports` of the machine that runs the service"),
+    "services.*.ports.mode": Key("`host`: `ports` of the machine that runs the service"),
     "services.*.post_start": _HOOK,
     "services.*.pre_start": _HOOK,
     "services.*.pre_stop": _HOOK,

@@ -2,11 +2,12 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Ports and host names that services publish on all machines, where the proxy listens for them. Pure."""
+"""Ports and host names that services publish on all machines. Pure."""
 
 from __future__ import annotations
 
 import dataclasses
+import itertools
 import typing as t
 
 from ..common.network import title
@@ -15,6 +16,10 @@ from .report import Project, Report
 
 #: Keys of x-flotilla that are those of ``service_proxies``.
 OF_PROXY = ("listen", "acme", "trusted_proxies", "floating")
+#: So many consecutive ports make a range. Two, such as 80 and 81, are mostly unrelated.
+_SHORTEST_RANGE = 3
+#: Of the taken ports of a service so many are named.
+_NAMED_PORTS = 10
 
 
 class Others(t.NamedTuple):
@@ -121,9 +126,33 @@ def proxies(
     by_sites = {port: f"by listen of service {name}" for name, ports in served.items() for port in ports}
     for name, draft in drafts.items():
         # a service's sites take the place of its own ports, and of no other's
-        _refuse(name, {one["port"] for one in draft["everywhere"]} - served.get(name, set()), by_sites, report)
+        _refuse(name, _list_tcp_ports(draft["everywhere"]) - served.get(name, set()), by_sites, report)
     listen = _listen(drafts, {*ours, *by_sites}, others, report)
     return [{"name": project.named("ports"), "listen": listen}, *found] if listen else found
+
+
+def _list_tcp_ports(entries: t.Iterable[Description]) -> set[int]:
+    return {entry["port"] for entry in entries if entry["mode"] == "tcp"}
+
+
+def join_ranges(entries: t.Sequence[Description]) -> list[Description]:
+    """Return entries for single ports with each range as one entry, which has ``count``. docker compose splits them."""
+
+    def locate(pair: tuple[int, Description]) -> tuple[object, ...]:
+        number, entry = pair
+        return entry["mode"], entry.get("address"), entry["port"] - number, entry["target"] - number
+
+    ordered = sorted(entries, key=lambda entry: (entry["mode"], entry.get("address", ""), entry["port"]))
+    runs = [[entry for _number, entry in run] for _place, run in itertools.groupby(enumerate(ordered), locate)]
+    return [one for run in runs for one in ([{**run[0], "count": len(run)}] if len(run) >= _SHORTEST_RANGE else run)]
+
+
+def _name_target(entry: Description, draft: Description) -> Description:
+    """Return an entry with its service, which stands for the target too if that is announced."""
+    if entry["mode"] != "tcp" or entry["target"] not in draft["announce"]:
+        return {"service": draft["name"], **entry}
+    rest = {key: value for key, value in entry.items() if key != "target"}
+    return {"service": title(draft["name"], draft["announce"], entry["target"]), **rest}
 
 
 def _listen(
@@ -134,15 +163,13 @@ def _listen(
     :param drafts: descriptions by the names of services, whose ``everywhere`` has the ports
     :param ours: ports at which other proxies of the deployment listen in place of this one
     """
-    entries, owners = [], dict(others.on_all_machines)
+    entries, owners, taken = [], dict(others.on_all_machines), set[int]()
     for name, draft in drafts.items():
-        everywhere = draft.pop("everywhere")
-        own = [entry for entry in everywhere if entry["port"] not in ours]
-        _refuse(name, {entry["port"] for entry in own}, {**others.on_some_machine, **owners}, report)
-        owners = {**dict.fromkeys((entry["port"] for entry in own), f"on all machines by service {name}"), **owners}
-        for entry in own:
-            announced = title(draft["name"], draft["announce"], entry.pop("target"))
-            entries.append({"service": announced, "mode": "tcp", **entry})
+        own = [entry for entry in draft.pop("everywhere") if entry["mode"] != "tcp" or entry["port"] not in ours]
+        _refuse(name, _list_tcp_ports(own), {**others.on_some_machine, **owners}, report)
+        owners = {**dict.fromkeys(_list_tcp_ports(own), f"on all machines by service {name}"), **owners}
+        taken |= _list_tcp_ports(own)
+        entries += [_name_target(entry, draft) for entry in join_ranges(own)]
     # the preflight judges these against programs on machines, as it knows where they may run
     for name, draft in drafts.items():
         of_its_machine = {int(port) for _ip, port, protocol in outline(draft).host_ports if protocol == "tcp"}
@@ -150,10 +177,10 @@ def _listen(
         # docker passes over what others have, but may be faster than the proxy that comes with it
         chosen = (port for port in draft["config"].ports if port.last_choice and port.protocol == "tcp")
         spans = [range(port.host, port.last_choice + 1) for port in chosen]
-        _refuse(name, {entry["port"] for entry in entries for span in spans if entry["port"] in span}, owners, report)
+        _refuse(name, {port for port in taken for span in spans if port in span}, owners, report)
     return entries
 
 
 def _refuse(name: str, ports: t.Collection[int], owners: t.Mapping[int, str], report: Report) -> None:
-    for port in sorted(ports & owners.keys()):
+    for port in sorted(ports & owners.keys())[:_NAMED_PORTS]:
         report.refuse(f"services.{name}.ports", f"port {port} is taken {owners[port]}: free it, or publish another one")

@@ -224,7 +224,8 @@ def _connect(
     matches = [re.fullmatch(rf"{re.escape(draft['name'])}(?:\.([0-9]+))?", title) for title in known.served]
     # who says what is announced has the last word
     asked = {int(match[1] or 0) for match in matches if match and "announce" not in ours}
-    targets, ports = {entry["target"] for entry in draft["everywhere"]}, _own_ports(service, image)
+    targets = {entry["target"] for entry in published.join_ranges(draft["everywhere"]) if entry["mode"] == "tcp"}
+    ports = _own_ports(service, image)
     if 0 in asked and not targets and len(ports) > 1:
         sentence = f"a proxy reaches {draft['name']} at {ports[0]}, the first of its ports {', '.join(map(str, ports))}"
         report.warn(f"services.{name}.expose", f"{sentence}: write {draft['name']}.PORT in listen to choose another")
@@ -233,7 +234,8 @@ def _connect(
     targets |= sites.targets(f"{OURS}.{name}", ports, report) if sites else set()
     draft["announce"] = sorted(targets | asked - {0})
     # A port at 127.0.0.1 is often for an interface that is off by default. An update waits if the old version listens.
-    if not asked and not sites and all(entry.get("address") for entry in draft["everywhere"]) and not draft["ports"]:
+    is_local = all(entry.get("address") for entry in draft["everywhere"] if entry["mode"] == "tcp")
+    if not asked and not sites and is_local and not draft["ports"]:
         draft["wait_for_ports"] = [port for port in draft["wait_for_ports"] if port not in targets]
     # a command with a health check may be a script that prepares something for others, and then ends
     serves = draft["health"] and not draft["command"]

@@ -71,7 +71,10 @@ def _leads_around(entry: Route, guarded: Route, routes: Sequence[Route]) -> bool
 
     An entry for a path below the guarded one is an exception that the user has made, and no way around.
     """
-    if entry.announced != guarded.announced or _is_local(entry) or _is_another_site(entry, guarded):
+    is_in_range = entry.service == guarded.service != "" and not {*guarded.targets}.isdisjoint(entry.targets)
+    if entry.protocol != guarded.protocol or not (entry.announced == guarded.announced or is_in_range):
+        return False
+    if _is_local(entry) or _is_another_site(entry, guarded):
         return False
     inner = _path_at_service(guarded)
     if entry.options.strip_path:
@@ -99,6 +102,7 @@ def _published_errors(deployment: Deployment, guarded: Route) -> Iterator[str]:
     """Yield an error for each port at which a guarded service's containers are published past the proxy."""
     for service in deployment.services:
         behind = [one for one in service.announce if title(service.name, service.announce, one) == guarded.announced]
+        behind += guarded.targets if guarded.service == service.name and guarded.protocol == "tcp" else ()
         for text, ports in _open_ports(service):
             if any(one in ports for one in behind):
                 yield (

@@ -203,7 +203,7 @@ class _Isolation:
         """Return the routes of the source's first host name under the clone's, or else one to its only port."""
         host, given = self._clone.host, self._given.proxies
         routes = [(proxy, own) for proxy in given for one in proxy.listen if (own := self._redirect(one))]
-        if sites := [(proxy, one) for proxy, one in routes if one.mode != "tcp"]:
+        if sites := [(proxy, one) for proxy, one in routes if one.is_http]:
             proxy, first = sites[0]
             entries = [one for other, one in sites if other is proxy and one.host == first.host]
             if any(one.tls for one in entries) and not proxy.acme.email:
@@ -212,10 +212,12 @@ class _Isolation:
                 replace(one, host=host, tls=bool(one.tls), port=one.port if one.host else HTTP) for one in entries
             ]
             return [replace(proxy, name=self._rename(proxy.name), listen=listen, floating=None)]
-        public = {one.service: one for _proxy, one in routes if not one.address}
+        public = {
+            one.service: one for _proxy, one in routes if not one.address and one.mode == "tcp" and one.count == 1
+        }
         if len(public) != 1:
             self.errors.append(f"it is not known which service {host} leads to: give that one listen, with a host")
-        listen = [Listen(service=one.service, host=host, allow=one.allow) for one in public.values()]
+        listen = [Listen(service=one.service, target=one.target, host=host, allow=one.allow) for one in public.values()]
         return [Proxy(name=self._rename("sites"), listen=listen)]
 
 

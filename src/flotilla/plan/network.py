@@ -86,6 +86,7 @@ def _described(service: Service, application: str) -> NetworkService:
     servers, search, options = service.config.dns, service.config.dns_search, service.config.dns_opt
     lines = [f"{word} {' '.join(values)}" for word, values in (("search", search), ("options", options)) if values]
     sees_one_machine = service.config.reads_socket and not (service.is_global or service.ends)
+    is_one, is_dnsrr = not service.is_global and (service.replicas or 1) == 1, service.endpoint_mode == "dnsrr"
     return NetworkService(
         service.name,
         0,
@@ -100,6 +101,8 @@ def _described(service: Service, application: str) -> NetworkService:
         service.unit("1") if sees_one_machine else "",
         service.etcd,
         service.cloud_metadata,
+        is_single=is_one and not is_dnsrr and mode_of(service) == "bridge",
+        dnsrr=is_dnsrr,
     )
 
 
@@ -167,7 +170,12 @@ def unresolved_backends(deployment: Deployment, state: ClusterState) -> tuple[li
     before: Iterable[NetworkService] = state.own_network.services
     going = {title(one.name, one.announce, port) for one in before for port in one.announce}
     known = ({*state.announced} - going).union(_announced_by_others(state), *here.values())
-    asked = {(one.name, entry.service) for one in deployment.proxies for entry in one.listen if entry.service}
+    asked = {
+        (one.name, entry.service)
+        for one in deployment.proxies
+        for entry in one.listen
+        if entry.service and not entry.target
+    }
     refused, warnings = [], []
     for name_of_proxy, name in sorted(pair for pair in asked if pair[1] not in known):
         titles = here.get(name, here.get(re.sub(r"\.[0-9]+$", "", name)))

@@ -67,8 +67,12 @@ def _of_service(service: Service) -> PortUser:
     )
 
 
+def _claim(route: Route) -> Claim:
+    return host_port(route.address, route.port, route.port + route.count - 1, route.protocol)
+
+
 def _of_route(route: Route, who: str) -> PortUser:
-    return PortUser(who, (host_port(route.address, route.port),), allowed_values(route.metadata), route=route)
+    return PortUser(who, (_claim(route),), allowed_values(route.metadata), route=route)
 
 
 def _of_proxy(proxy: Proxy) -> list[PortUser]:
@@ -87,7 +91,9 @@ def _explain_clash(one: PortUser, other: PortUser) -> str:
     if not wanted.startswith("port"):
         return f"{wanted} {both}: remove it from one of them"
     hint = "give one of them another port, or machines of its own (metadata)"
-    hint = f"give each a host name in listen, or {hint}" if one.route and other.route else hint
+    hint = (
+        f"give each a host name in listen, or {hint}" if one.route and other.route and one.route.mode != "udp" else hint
+    )
     return f"{wanted} of the machines {both}, which may have to share a machine: {hint}"
 
 
@@ -139,27 +145,29 @@ def find_conflicts(
                 yield Conflict(error, one.unit.service, "ports")
 
 
-def published_by_others(state: ClusterState) -> dict[int, str]:
+def published_by_others(state: ClusterState, protocol: str = "tcp") -> dict[int, str]:
     """Map each port that a proxy of another application has to words such as "on all machines by service ..."."""
     owners = {}
     for application, network in state.other_networks.items():
-        for route in network.routes:
+        for route in (one for one in network.routes if one.protocol == protocol):
             who = f"service {route.service}" if route.service else route.proxy
-            owners[route.port] = f"on all machines by {who} of the application {application}"
+            owners |= dict.fromkeys(route.ports, f"on all machines by {who} of the application {application}")
     return owners
 
 
-def foreign_listeners(state: ClusterState, reports: Iterable[MachineReport]) -> dict[int, dict[str, Listener]]:
-    """Map each TCP port that something else than the application listens at to those listeners, by host name."""
+def foreign_listeners(
+    state: ClusterState, reports: Iterable[MachineReport], protocol: str = "tcp"
+) -> dict[int, dict[str, Listener]]:
+    """Map each port that something else than the application listens at to those listeners, by host name."""
     own = state.own_claims
     routes = state.own_network.routes
-    ports = (*(port for held in own for port in held.ports), *(host_port(one.address, one.port) for one in routes))
+    ports = (*(port for held in own for port in held.ports), *map(_claim, routes))
     # a container in the network of its machine looks like any program there
     in_host_network = any(held.host_network for held in own)
     listeners: dict[int, dict[str, Listener]] = {}
     for report in reports:
-        for one in report.get(ListResources).listeners:
-            if not collision((host_port("", one.port),), ports) and (one.container or not in_host_network):
+        for one in (one for one in report.get(ListResources).listeners if one.protocol == protocol):
+            if not collision((host_port("", one.port, 0, protocol),), ports) and (one.container or not in_host_network):
                 listeners.setdefault(one.port, {})[report.name] = one
     return listeners
 
@@ -175,17 +183,20 @@ def holder(listeners: t.Mapping[str, Listener]) -> str:
 
 def in_use(deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport]) -> list[str]:
     """Return errors for ports that a program has where a unit may run; the scheduler does not know of those."""
-    listeners, of_proxies = foreign_listeners(state, reports), published_by_others(state)
     avoiding = {f"service {one.name}" for one in deployment.services if one.constraints.conflicts}
-    hosts = {*(report.name for report in reports), *state.missing}
-    errors = [
-        f"{user.who} needs port {port.first}, which is taken {holder(listeners[port.first])}: free it, use another"
-        " port, or keep it off that machine (metadata)"
-        for user in _of_deployment(deployment)
-        for port in user.ports
-        if port.kind == "tcp" and not port.value and port.first in listeners and port.first not in of_proxies
-        if not (user.metadata or user.machine_id or user.who in avoiding) or hosts <= listeners[port.first].keys()
-    ]
+    hosts, errors = {*(report.name for report in reports), *state.missing}, list[str]()
+    for protocol, suffix in (("tcp", ""), ("udp", "/udp")):
+        listeners, of_proxies = foreign_listeners(state, reports, protocol), published_by_others(state, protocol)
+        errors += [
+            f"{user.who} needs port {port}{suffix}, which is taken {holder(listeners[port])}: free it, use another"
+            " port, or keep it off that machine (metadata)"
+            for user in _of_deployment(deployment)
+            for claim in user.ports
+            if claim.kind == protocol and not claim.value
+            for port in sorted(listeners.keys() - of_proxies.keys())
+            if claim.first <= port <= claim.last
+            if not (user.metadata or user.machine_id or user.who in avoiding) or hosts <= listeners[port].keys()
+        ]
     return list(dict.fromkeys(errors))
 
 

@@ -94,7 +94,8 @@ def request_for(
         or {*held.read_volumes} - {*stored[name].read_volumes}
         for name, held in wanted.items()
     )
-    new_ports = {route.port for route in release.network.routes} - {route.port for route in release.undo_network.routes}
+    had = {(route.protocol, route.ports) for route in release.undo_network.routes}
+    new_ports = {(route.protocol, route.ports) for route in release.network.routes} - had
     addresses, providers = _new_settings(deployment, state)
     of_proxies = sites or new_ports or addresses or providers
     needs_engine = plan.changes and any(engines.list_engine_dependent(one.config) for one in deployment.services)

@@ -21,7 +21,7 @@ from ..spec import order as _order
 from ..spec.container import ContainerConfig, list_changes, map_texts
 from ..spec.deployment import Deployment
 from ..spec.protection import CALENDAR
-from ..spec.proxy import Proxy
+from ..spec.proxy import PORTS_MAX, Proxy
 from ..spec.replica import SPECIFIERS
 from ..spec.run_options import parse_arguments
 from ..spec.service import PORT, Constraints, Health, Service
@@ -335,15 +335,29 @@ def validate(deployment: Deployment, now: float) -> list[str]:
         *_file_clashes(services, group),
         *_ports.clashes_within(deployment),
         *_reserved_ports(services, proxies),
+        *(f"proxy {one.name}: {error}" for one in proxies for error in _proxy.forwarding_errors(one, services)),
+        *_too_many_ports(proxies),
     ]
+
+
+def _too_many_ports(proxies: t.Sequence[Proxy]) -> list[str]:
+    count = sum(entry.count for proxy in proxies for entry in proxy.listen if not entry.is_http)
+    hint = f"publish at most {PORTS_MAX}, or run the service in its machine's network"
+    return [f"{count} published ports would each take sockets on every machine: {hint}"] if count > PORTS_MAX else []
 
 
 def _reserved_ports(services: t.Sequence[Service], proxies: t.Sequence[Proxy]) -> list[str]:
     """Published TCP ports that the firewall would close, because the cluster uses them itself."""
     first, last = REPLICA_PORTS
-    published = [(f"proxy {proxy.name}", entry.port) for proxy in proxies for entry in proxy.listen]
+    reserved = (RESOLVER_PORT, ETCD_GATEWAY_PORT, *range(first, last + 1))
+    published = [
+        (f"proxy {proxy.name}", range(entry.port, entry.port + entry.count))
+        for proxy in proxies
+        for entry in proxy.listen
+        if entry.mode != "udp"
+    ]
     published += [
-        (f"service {service.name}", int(port))
+        (f"service {service.name}", range(int(port), int(port) + 1))
         for service in services
         for _address, port, protocol in sorted(service.host_ports)
         if protocol == "tcp"
@@ -351,8 +365,8 @@ def _reserved_ports(services: t.Sequence[Service], proxies: t.Sequence[Proxy]) -
     return [
         f"{who}: port {port} is reserved for the cluster ({RESOLVER_PORT}, {ETCD_GATEWAY_PORT}, and"
         f" {first} to {last}): publish another one"
-        for who, port in published
-        if port in (RESOLVER_PORT, ETCD_GATEWAY_PORT) or first <= port <= last
+        for who, ports in published
+        if (port := next((one for one in reserved if one in ports), 0))
     ]
 
 

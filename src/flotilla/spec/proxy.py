@@ -20,6 +20,8 @@ from .keys import key
 
 HTTP, HTTPS = 80, 443
 LONGEST_TIMEOUT = 7 * 86400
+#: Ports that an application may publish. Each takes sockets on every machine.
+PORTS_MAX = 1024
 PAGE_MAX = 14_000  # HAProxy sends it from one buffer
 _OF_HTTP = ("path", "redirect", "basic_auth", "maintenance", "access_log")
 _VARIABLE = re.compile(r"[A-Za-z_]\w*", re.ASCII)
@@ -33,7 +35,11 @@ _PLAIN = re.compile(r"[^\s\"'%$\\-][^\s\"'%$\\]{0,500}")
 class Listen:
     """One port or host name of a proxy."""
 
-    service: str = key("Name of the service, which has C(announce). Only a redirect has none.", default="")
+    service: str = key("Name of the service. Only a redirect has none.", default="")
+    target: int = key(
+        "Port of the containers, for a service of the same deployment. The default is the one in its C(announce).",
+        default=0,
+    )
     host: str = key(
         "Host name whose requests go to the service, such as V(shop.example). Several hosts share a port. A service"
         " without one gets all other requests of the port. V(*.shop.example) stands for any one label.",
@@ -74,12 +80,16 @@ class Listen:
         guard=True,
     )
     port: int = key("Port to listen on. The default is 443 with C(tls), and 80 without.", default=_BY_TLS)
+    count: int = key(
+        "For a range, how many consecutive ports lead to as many of the containers. With C(mode) V(tcp) or V(udp).",
+        default=1,
+    )
     address: str = key("Address to listen on. The default is all addresses.", default="", guard=True)
     mode: str = key(
-        "Whether to balance and retry individual requests, or only connections. With V(grpc) the service speaks HTTP/2"
-        " without TLS.",
+        "With V(http) the proxy balances and retries requests, and with V(grpc) the service speaks HTTP/2 without TLS."
+        " With V(tcp) and V(udp) the kernel forwards connections, and the service sees the client's address.",
         default="http",
-        choices=("http", "grpc", "tcp"),
+        choices=("http", "grpc", "tcp", "udp"),
     )
 
     def __post_init__(self) -> None:
@@ -88,6 +98,11 @@ class Listen:
         object.__setattr__(self, "redirect", self.redirect.rstrip("/"))
         if self.port == _BY_TLS:
             object.__setattr__(self, "port", HTTPS if self.tls else HTTP)
+
+    @property
+    def is_http(self) -> bool:
+        """Whether the proxy reads its requests."""
+        return self.mode not in ("tcp", "udp")
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -163,9 +178,9 @@ class Proxy:
 
 
 def ports(proxy: Proxy) -> dict[tuple[str, int], list[Listen]]:
-    """Map each address and port of a proxy to its entries. With HTTPS there is port 80 too, for redirects."""
+    """Map each address and first TCP port of a proxy to its entries. With HTTPS there is port 80 too, for redirects."""
     entries: dict[tuple[str, int], list[Listen]] = {}
-    for entry in proxy.listen:
+    for entry in (one for one in proxy.listen if one.mode != "udp"):
         entries.setdefault((entry.address, entry.port), []).append(entry)
         if entry.tls:
             entries.setdefault((entry.address, HTTP), [])
@@ -216,9 +231,9 @@ def _target_errors(entry: Listen) -> Iterator[str]:
         yield f'path "{entry.path}": give one such as /api, of letters, digits, ".", "_", "~" and "-"'
     if entry.strip_path and not entry.path:
         yield "strip_path without path: add that, or remove it"
-    if entry.mode == "tcp":
+    if not entry.is_http:
         for name in (name for name in _OF_HTTP if getattr(entry, name)):
-            yield f"{name} with mode tcp, in which requests are not seen: leave mode out"
+            yield f"{name} with mode {entry.mode}, in which requests are not seen: leave mode out"
 
 
 def _option_errors(entry: Listen) -> Iterator[str]:
@@ -282,8 +297,8 @@ def _entry_errors(entry: Listen, now: float) -> list[str]:
         errors.append(f"listen holds tls for service {entry.service} without a host: give it host")
     elif not HOST.fullmatch(host.removeprefix("*.")):
         errors.append(f'listen holds host "{host}", which is no name such as shop.example (up to 120 characters)')
-    if entry.mode == "tcp":
-        errors.append(f"listen holds host {host} with mode tcp, in which a host is not seen: leave mode out")
+    if not entry.is_http:
+        errors.append(f"listen holds host {host} with mode {entry.mode}, in which a host is not seen: leave mode out")
     if tls and entry.port == HTTP:
         errors.append(f"listen holds host {host} with tls for port 80, which is for plain HTTP: leave port out")
     if isinstance(tls, Mapping):

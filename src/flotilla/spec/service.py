@@ -142,6 +142,12 @@ class Service:
         default_factory=dict,
         guard=True,
     )
+    endpoint_mode: str = key(
+        "What its names resolve to: one address that never changes (V(vip)), or those of its replicas (V(dnsrr)), for"
+        " programs that compare the address of a caller with a name.",
+        default="vip",
+        choices=("vip", "dnsrr"),
+    )
     internal: bool = key("Whether its containers reach nothing but other services.", default=False)
     uses: Sequence[str] = key(
         "Services beyond its networks that its containers reach by name, of any deployment, such as V(shop-db)."

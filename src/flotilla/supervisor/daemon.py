@@ -54,11 +54,14 @@ from .engine import Engine
 from .factory import Factory
 from .images import prune_images
 from .inspection import Inspection
-from .network import announcer, checks, haproxy, kernel, leases, mesh, probe, proxy
+from .network import announcer, checks, haproxy, kernel, leases, mesh, port_links, probe, proxy
+from .network.connections import Connections
+from .network.forwarder import Forwarder
 from .network.gateway_unit import GatewayUnit
 from .network.registry import Registry
 from .network.resolver import Resolver
 from .network.rules import BridgePort
+from .network.silence import Silence
 from .network.system import Job, ThreadPerCall
 from .network.view import View
 from .replicas import Replicas
@@ -114,6 +117,9 @@ class Supervisor:
         self._replicas = Replicas(self._factory, machine, self._read_placement)
         self._mesh = mesh.Mesh(settings, machine)
         self._kernel, self._proxy = kernel.Kernel(settings), proxy.Proxy()
+        self._forwarder, self._connections = Forwarder(), Connections()
+        self._silence = Silence(self.view, self._on_change)
+        self._boot_id = Path("/proc/sys/kernel/random/boot_id").read_text("ascii").strip()
         self._gateway_unit = GatewayUnit(RUNTIME, lambda: load(FLEET_CONF)[0])
         self._announcer = announcer.Announcer(config.socket)
         self._known = View(settings, machine, metadata=config.metadata, etcd_hosts=_etcd_hosts(config))
@@ -133,11 +139,12 @@ class Supervisor:
         self._probe = Job("probe the other machines", self._do_probe)
         self._prepare = Job("let the network's packets through", self._kernel.prepare)
         self._rules = Job("load the network's rules", lambda: self._kernel.load(self.view(), self._ports()), LINGER / 2)
+        self._forward = Job("forward published ports", self._do_forward)
         self._cleanup = Job("end stale connections", self._do_cleanup)
         self._certificates = Job("fetch certificates", self._do_certificates)
         self._routes = Job("run its proxy", self._do_routes)
         self._gateway = Job("run its gateway to etcd", lambda: self._gateway_unit.apply(self.view().etcd_users))
-        self._local_jobs = (self._prepare, self._rules, self._cleanup, self._routes, self._gateway)
+        self._local_jobs = (self._prepare, self._rules, self._forward, self._cleanup, self._routes, self._gateway)
         self._jobs: tuple[Job, ...] = (
             self._register,
             self._publish,
@@ -163,6 +170,7 @@ class Supervisor:
                 endpoints=endpoints,
                 metadata=old.metadata,
                 etcd_hosts=old.etcd_hosts,
+                silent=self._silence.machines,
             )
             self._known = self._registry.complete(own)
         return self._known
@@ -187,17 +195,10 @@ class Supervisor:
         self._is_stale = True
         changed, self._health_changed = self._health_changed, asyncio.Event()
         changed.set()
-        for job in (
-            self._register,
-            self._publish,
-            self._tunnel,
-            self._bridge,
-            self._rules,
-            self._cleanup,
-            self._routes,
-            self._gateway,
-        ):
+        for job in (self._register, self._publish, self._tunnel, self._bridge, self._rules, self._forward):
             job.kick()
+        for work in (self._cleanup, self._routes, self._gateway, self._silence):
+            work.kick()
 
     def _on_vitals(self) -> None:
         self._containers.note_engine(self._vitals.has_no_engine)
@@ -215,6 +216,7 @@ class Supervisor:
     def _repair(self) -> None:
         self._tunnels = None
         self._kernel.forget()
+        self._forwarder.forget()
         self._proxy.forget()
         self._gateway_unit.forget()
         self._prepare.kick()
@@ -261,7 +263,7 @@ class Supervisor:
     async def _do_publish(self) -> bool:
         self._announcer.set(announcer.queries(self.view()))
         if self._registry.is_current.is_set() and self._containers.is_known.is_set():
-            return await self._registry.publish(Endpoints(self.view().endpoints[self._machine]))
+            return await self._registry.publish(Endpoints(self.view().endpoints[self._machine], self._boot_id))
         return False
 
     async def _do_tunnel(self) -> None:
@@ -299,11 +301,16 @@ class Supervisor:
                 log.info("%s %s", link.name, f"answers packets of {link.mtu} bytes" if link.mtu else "does not answer")
         self._links = links
         self._tunnel.kick()
+        self._forward.kick()
+
+    async def _do_forward(self) -> None:
+        view, mtu = self.view(), min([self._mesh.mtu, *(link.mtu for link in self._links.values() if link.mtu)])
+        await self._forwarder.apply(view, (route for _application, route in self._proxy.select(view)[0]), mtu)
 
     async def _do_cleanup(self) -> None:
         view = self.view()
-        await self._rules.done()  # else a connection could get the same replica again
-        await self._kernel.drop_stale_connections(view)
+        await asyncio.gather(self._rules.done(), self._forward.done())  # else a connection could get the same replica
+        await self._connections.end_stale(view)
 
     async def _do_certificates(self) -> None:
         groups = proxy.certificate_groups(self.view())
@@ -366,7 +373,7 @@ class Supervisor:
 
     async def _tell_others(self) -> None:
         is_urgent = self._containers.is_calm
-        await _within(ETCD_SECONDS, self._rules.done(is_urgent), self._publish.done(is_urgent))
+        await _within(ETCD_SECONDS, *(job.done(is_urgent) for job in (self._rules, self._forward, self._publish)))
 
     async def leave(self, container: str) -> None:
         lease = self._containers.set_leaving(container)
@@ -412,7 +419,7 @@ class Supervisor:
         await asyncio.gather(
             *(job.done(is_urgent=True) for job in (self._tunnel, self._bridge, self._certificates, self._rules))
         )
-        await self._routes.done(is_urgent=True)
+        await asyncio.gather(self._routes.done(is_urgent=True), self._forward.done(is_urgent=True))
         view = self.view()
         present = {machine: peer for machine, peer in self._others().items() if machine in view.present}
         if doubtful := {one: peer for one, peer in present.items() if not self._links.get(one, Link("", "")).mtu}:
@@ -484,7 +491,7 @@ class Supervisor:
         self._own = Peer(self._own.name, had, self._own.address, self._own.port, await self._mesh.public_key())
         works = [job.run() for job in self._jobs if job not in self._local_jobs]
         works += [self._registry.run(), self._containers.follow(), self._containers.attach()]
-        works += [kernel.watch(self._repair), self._tick(), self._serve(sockets)]
+        works += [kernel.watch(self._repair), self._tick(), self._serve(sockets), self._silence.run()]
         works += [self._vitals.run(), self._watch_proxy(), self._replicas.run(), prune_images(self._engine)]
         works.append(self._factory.files.watch(self._on_change))
         tasks = [asyncio.ensure_future(work) for work in (*works, stop.wait())]
@@ -510,6 +517,7 @@ def passed_sockets() -> list[socket.socket]:
 
 async def _remove(settings: NetworkSettings) -> None:
     await mesh.remove_link()
+    await port_links.remove()
     await kernel.remove(settings)
     engine = Engine()
     try:

@@ -28,17 +28,17 @@ PROGRAMS = {
 }
 
 
-def _find_listeners(sockets: str, containers: Sequence[Json]) -> tuple[Listener, ...]:
-    """Return who has each TCP port, from the output of ``ss`` and the engine's descriptions of containers."""
+def _find_listeners(protocol: str, sockets: str, containers: Sequence[Json]) -> list[Listener]:
+    """Return who has each port, from the output of ``ss`` and the engine's descriptions of containers."""
     by_port = {}
     for columns in map(str.split, sockets.splitlines()):
         port, program = int(columns[3].rpartition(":")[2]), re.search('"([^"]*)"', " ".join(columns[5:]))
-        by_port[port] = Listener(port, program[1] if program else "")
+        by_port[port] = Listener(port, program[1] if program else "", "", protocol)
     for known in (one for one in containers if one["State"]["Running"]):
         for inner, bindings in ((known.get("NetworkSettings") or {}).get("Ports") or {}).items():
-            ports = [int(one["HostPort"]) for one in bindings or () if inner.endswith("/tcp") and one["HostPort"]]
-            by_port |= {port: Listener(port, container=known["Name"].lstrip("/")) for port in ports}
-    return tuple(by_port[port] for port in sorted(by_port))
+            ports = [int(one["HostPort"]) for one in bindings or () if inner.endswith(protocol) and one["HostPort"]]
+            by_port |= {port: Listener(port, "", known["Name"].lstrip("/"), protocol) for port in ports}
+    return [by_port[port] for port in sorted(by_port)]
 
 
 def _may_collide(listed: Json) -> bool:
@@ -49,10 +49,11 @@ async def list_resources(engine: Engine) -> Resources:
     """Return the machine's resources, without folders. Raises OSError: an empty list would be taken for the truth."""
     containers, volumes = await engine.describe_containers(_may_collide), await engine.list_volumes()
     copies = await asyncio.to_thread(lambda: {path.name for path in Path(UNRECORDED).glob("[!.]*")})
+    sockets = {protocol: await run("ss", "-Hlnp", f"--{protocol}") for protocol in ("tcp", "udp")}
     return Resources(
         missing_programs=tuple(package for package, program in PROGRAMS.items() if not shutil.which(program)),
         volumes=tuple(sorted({*volumes} - copies)),
         copies=tuple(sorted(copies)),
-        listeners=_find_listeners(await run("ss", "-Hltnp"), containers),
+        listeners=tuple(one for kind, text in sockets.items() for one in _find_listeners(kind, text, containers)),
         containers=tuple(describe_foreign(containers)),
     )

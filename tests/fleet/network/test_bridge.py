@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import itertools
 import os
 import re
@@ -14,15 +13,14 @@ import socket
 import struct
 import subprocess
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 from network_views import APPLICATIONS, BLOG, DB, SETTINGS, WEB, replica, view
 from support import debian
+from support.namespaces import Namespace
 
 from flotilla.common.network import BRIDGE, RESOLVER_PORT
 from flotilla.supervisor.network import kernel, namespace, queries, rules
@@ -30,8 +28,7 @@ from flotilla.supervisor.network.view import View
 
 pytestmark = pytest.mark.root
 
-T = TypeVar("T")
-NEW_NETWORK, ALL_TYPES = 0x40000000, 3
+ALL_TYPES = 3
 GATEWAY, OUTSIDE = "10.68.0.1", "198.51.100.2"
 METADATA = ["169.254.169.254", "169.254.170.2", "100.100.100.200", "168.63.129.16", "192.0.0.192"]
 #: WEB may reach PEER and STARTING, whose port is not known yet. BLOG is of another application.
@@ -45,34 +42,6 @@ MARK = b"marked"
 
 def mac(address: str) -> bytes:
     return b"\x02\x42" + socket.inet_aton(address)
-
-
-class Namespace:
-    """A new network namespace. It has no name, and ends with its last socket and :meth:`close`."""
-
-    def __init__(self) -> None:
-        self._libc = ctypes.CDLL(None, use_errno=True)
-        with ThreadPoolExecutor(1) as thread:
-            assert thread.submit(self._libc.unshare, NEW_NETWORK).result() == 0
-            self._file = thread.submit(os.open, "/proc/thread-self/ns/net", os.O_RDONLY).result()
-        self.path = f"/proc/{os.getpid()}/fd/{self._file}"
-
-    def close(self) -> None:
-        os.close(self._file)
-
-    def call(self, work: Callable[[], T]) -> T:
-        with ThreadPoolExecutor(1) as thread:
-            assert thread.submit(self._libc.setns, self._file, NEW_NETWORK).result() == 0
-            return thread.submit(work).result()
-
-    def run(self, program: str, *lines: str) -> None:
-        words = [program, "--file" if program == "nft" else "-batch", "-"]
-        self.call(lambda: subprocess.run(words, input="\n".join([*lines, ""]), text=True, check=True))
-
-    def open(self, *kind: int) -> socket.socket:
-        made = self.call(lambda: socket.socket(*kind))
-        made.settimeout(20)
-        return made
 
 
 class Machine:

@@ -18,7 +18,8 @@ def _services(before: ApplicationNetwork, after: ApplicationNetwork) -> tuple[Ne
 def _meanwhile(new: Route, before: ApplicationNetwork) -> Route:
     """A maintenance page and a limit on clients hold before the first new replica starts, and until the last is up."""
     old = next((one for one in before.routes if one.key == new.key), None)
-    kept = old if old and (old.mode, old.tls, old.challenges) == (new.mode, new.tls, new.challenges) else new
+    is_alike = old and (old.mode, old.tls, old.challenges, old.count) == (new.mode, new.tls, new.challenges, new.count)
+    kept = old if old and is_alike else new
     moved = (one for one in before.routes if one.host and one.announced and one.key[2:] == new.key[2:])
     earlier = old or next(moved, new)
     had, has = earlier.options if earlier.mode == new.mode else new.options, new.options

@@ -31,7 +31,7 @@ def _bind(address: str) -> str:
 
 
 def _mode(entry: Listen) -> str:
-    return "tcp" if entry.mode == "tcp" else "http"
+    return "http" if entry.is_http else entry.mode
 
 
 def _options(entry: Listen) -> RouteOptions:
@@ -46,18 +46,32 @@ def _options(entry: Listen) -> RouteOptions:
     )
 
 
+def _name_port(entry: Listen, announced: t.Mapping[str, tuple[str, int]]) -> str:
+    """Return the name under which the port of an entry is announced, or would be."""
+    names = (name for name, place in announced.items() if place == (entry.service, entry.target))
+    return next(names, f"{entry.service}.{entry.target}") if entry.target else entry.service
+
+
+def _can_be_forwarded(route: Route, services: t.Sequence[Service]) -> bool:
+    """Return whether a route leads to containers with addresses of their own, and asks for nothing but ``allow``."""
+    is_plain = route.mode != "http" and route.options == RouteOptions(allow=route.options.allow)
+    return is_plain and any(one.name == route.service and one.config.network_mode != "host" for one in services)
+
+
 def routes(proxy: Proxy, services: t.Sequence[Service]) -> list[Route]:
     """Return the routes of a valid proxy. ``services`` are those of its deployment."""
     own = {title(one.name, one.announce, port): (one.name, port) for one in services for port in one.announce}
     shared = Route(proxy.name, 0, metadata=tuple(proxy.metadata), trusted_proxies=tuple(proxy.trusted_proxies))
     found = {}
-    for (address, port), entries in _https.ports(proxy).items():
+    of_udp = [((one.address, one.port), [one]) for one in proxy.listen if one.mode == "udp"]
+    for (address, port), entries in (*_https.ports(proxy).items(), *of_udp):
         for entry in entries:
-            service, target = own.get(entry.service, ("", 0))
+            service, target = (entry.service, entry.target) if entry.target else own.get(entry.service, ("", 0))
             route = replace(shared, address=address, port=port, host=entry.host, path=entry.path, mode=_mode(entry))
-            route = replace(route, redirect=entry.redirect, options=_options(entry))
+            route = replace(route, redirect=entry.redirect, options=_options(entry), count=entry.count)
+            route = replace(route, announced=_name_port(entry, own), service=service, target=target)
             found[route.key] = replace(
-                route, announced=entry.service, service=service, target=target, tls=any(one.tls for one in entries)
+                route, tls=any(one.tls for one in entries), is_forwarded=_can_be_forwarded(route, services)
             )
     # Who asks for a host that has HTTPS is sent there, but for the authority, and unless it is served at port 80, too.
     for entry in (entry for entry in proxy.listen if entry.tls):
@@ -66,6 +80,23 @@ def routes(proxy: Proxy, services: t.Sequence[Service]) -> list[Route]:
         challenges = acme_of(proxy) if entry.host in _https.challenged(proxy) else ""
         found[plain.key] = replace(found.get(plain.key, plain), challenges=challenges)
     return list(found.values())
+
+
+def forwarding_errors(proxy: Proxy, services: t.Sequence[Service]) -> t.Iterator[str]:
+    """Yield the errors in a valid proxy's entries that need a service of its deployment, or the kernel."""
+    names = {one.name for one in services}
+    for entry in (one for one in proxy.listen if one.target and one.service not in names):
+        yield f'listen holds target for "{entry.service}", which is no service of this deployment: leave target out'
+    for route in routes(proxy, services):
+        if (route.mode == "udp" or route.count > 1) and not route.is_forwarded:
+            yield (
+                f"listen holds {'mode udp' if route.mode == 'udp' else 'count'} for port {route.port}, which only the"
+                " kernel forwards: give mode tcp or udp, no option but allow, and the target of a service of this"
+                " deployment that is not in its machine's network"
+            )
+    of_udp = [(one.address, one.port) for one in proxy.listen if one.mode == "udp"]
+    for _address, port in sorted({place for place in of_udp if of_udp.count(place) > 1}):
+        yield f"listen holds port {port} with mode udp more than once: keep one"
 
 
 def errors_of(proxy: Proxy, now: float) -> list[str]:
@@ -91,6 +122,9 @@ def _listen_errors(proxy: Proxy) -> list[str]:
             errors.append(f'listen holds address "{address}", which is no IP address')
         if not 0 < port < 65536:
             errors.append(f"listen holds port {port}: allowed are 1 to 65535")
+        elif not 0 < entry.count <= 65536 - max(port, entry.target) or entry.target < 0:
+            given = f"port {port} with target {entry.target} and count {entry.count}"
+            errors.append(f"listen holds {given}: allowed are the ports 1 to 65535")
     ports, is_secure = _https.ports(proxy), any(entry.tls for entry in proxy.listen)
     for (address, port), entries in ports.items():
         others = [entry for entry in entries if not (entry.host or entry.path)]
@@ -117,7 +151,7 @@ def addresses(proxies: t.Iterable[Proxy], machine: str) -> list[str]:
 
 
 def _place(entry: Listen, machine: str, is_floating: bool) -> str:
-    scheme = "" if entry.mode == "tcp" else "https://" if entry.tls else "http://"
+    scheme = "" if not entry.is_http else "https://" if entry.tls else "http://"
     host, address, port = entry.host, entry.address, entry.port
     if host:
         is_usual = port == (_https.HTTPS if entry.tls else _https.HTTP)

@@ -17,6 +17,7 @@ from ipaddress import IPv4Network
 
 from ...common.network import SERVICE_NUMBERS, ApplicationNetwork, Endpoint, NetworkSettings, Peer, Route
 from ...common.route_syntax import PASSWORD_HASH, PATH, URL, USER, is_network
+from ...spec.proxy import PORTS_MAX
 
 log = logging.getLogger(__name__)
 
@@ -85,9 +86,11 @@ def is_route(route: Route) -> bool:
     return (
         all(_NAME.fullmatch(name) for name in (route.proxy, route.announced, host, route.challenges) if name)
         and route.port in _PORTS
+        and 0 < route.count <= min(PORTS_MAX, _PORTS.stop - max(route.port, route.target))
         and (not route.service or route.target in _PORTS)
         and (not route.address or is_address(route.address))
-        and route.mode in ("http", "tcp")
+        and route.mode in ("http", "tcp", "udp")
+        and (route.mode != "http" if route.is_forwarded else (route.protocol, route.count) == ("tcp", 1))
         and bool(not route.redirect or URL.fullmatch(route.redirect))
         and bool(not route.path or PATH.fullmatch(route.path))
         and all(map(is_network, (*route.trusted_proxies, *options.allow)))

@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from ...common.network import NO_OPTIONS, Route, RouteOptions, access_log, has_metadata, title
+from ...common.network import NO_OPTIONS, RELAY_ADDRESS, Route, RouteOptions, access_log, has_metadata, title
 from .checks import is_route
 from .view import View
 
@@ -324,6 +324,21 @@ def _frontend(served: Sequence[Served], has_ipv6: bool) -> Iterator[str]:
     yield f"default_backend {others[0] if others else 'no-host'}"
 
 
+def _relay(view: View, route: Route, has_ipv6: bool) -> Iterator[str]:
+    """Yield the section that holds a forwarded port, and serves the clients that the kernel does not forward.
+
+    These have IPv6, or are on this machine. The kernel chooses the replica, and delays a connection while it waits.
+    """
+    ports = f"{route.port}-{route.ports[-1]}"
+    yield from (f"listen relay:{route.address}:{route.port}", "mode tcp", "retries 0", "timeout connect 2m")
+    yield f"bind {f'[{route.address}]' if ':' in route.address else route.address}:{ports}"
+    yield from [f"bind :::{ports} v6only"] if has_ipv6 and not route.address else ()
+    yield from _guards(route)
+    service = f"{view.address_of(route.service)}:{route.target - route.port:+d}"
+    yield from ("use-server local if { src 127.0.0.0/8 ::1 }", f"server local {service} weight 0")
+    yield f"server others {service} source {RELAY_ADDRESS}"
+
+
 def _user_lists(routes: Iterable[Route]) -> Iterator[str]:
     for name, users in sorted(
         {_users(one): one.options.basic_auth for one in routes if one.options.basic_auth}.items()
@@ -336,6 +351,9 @@ def configuration(view: View, served: Sequence[Served], has_ipv6: bool) -> Confi
     """Return the configuration for routes that :func:`select` has chosen; an empty one for none."""
     ports: dict[tuple[str, int], list[Served]] = {}
     backends: dict[str, Served] = {}
+    forwarded = [route for _application, route in served if route.is_forwarded and route.service in view.services]
+    relays = [line for route in forwarded for line in _relay(view, route, has_ipv6)]
+    served = [one for one in served if not one[1].is_forwarded]
     for application, route in served:
         ports.setdefault((route.address, route.port), []).append((application, route))
         own = (route, _challenges(route)) if route.challenges else (route,)
@@ -345,7 +363,7 @@ def configuration(view: View, served: Sequence[Served], has_ipv6: bool) -> Confi
     guarded = [route for route in routes if route.options.guards]
     exact = {_backend_name(*one) for one in served if one[1].path and _needs_exact_path(one[1], guarded)}
     return Configuration(
-        (*_HEAD, *_user_lists(routes), *frontends) if served else (),
+        (*_HEAD, *_user_lists(routes), *frontends, *relays) if served or relays else (),
         {name: tuple(_backend(*one, name in exact)) for name, one in backends.items()},
         {name: _servers(view, route) for name, (_application, route) in backends.items()},
         {_page(one): one.options.maintenance for one in routes if one.options.maintenance},

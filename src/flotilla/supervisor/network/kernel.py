@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Keeps the network's rules in the kernel, and its table of connections in line with them."""
+"""Keeps the network's rules in the kernel."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from ...common.network import BRIDGE, MESH, NetworkSettings
+from ...common.network import ADMIT_OUT, BRIDGE, MESH, PORTS_LINK, NetworkSettings
 from . import rules
 from .system import CommandError, run, succeeds
 from .view import View
@@ -23,6 +23,9 @@ _DELETE_TABLE, _DELETE_RULE, _DELETE_LINK = 0x0A02, 0x0A08, 17
 #: Tables of nftables that are ours, or in which the supervisor can let its packets through.
 _OPEN_TABLES = re.compile(r"flotilla.*|netavark|docker-bridges|filter|nat|mangle|raw")
 _SYSCTLS = ("net/ipv4/ip_forward", "net/bridge/bridge-nf-call-iptables")
+#: Seconds for which a client that has closed its sending side may wait for the answer. The kernel's default is 60.
+HALF_CLOSED_SECONDS = 86400
+_HALF_CLOSED = Path("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait")
 
 
 class Permit(NamedTuple):
@@ -49,6 +52,11 @@ def _permits(settings: NetworkSettings) -> list[Permit]:
         # docker 28 drops what other machines send to a container's own address, in a network made by an older one
         Permit("raw", "PREROUTING", f"-d {settings.container_range} -i {MESH}", overrides=True),
         Permit("filter", "FORWARD", f"-i {MESH} -o {BRIDGE}", overrides=True),
+        Permit("raw", "PREROUTING", f"-d {settings.container_range} -i {PORTS_LINK}", overrides=True),
+        Permit("filter", "FORWARD", f"-i {PORTS_LINK}", overrides=True),
+        # docker 28 drops what comes for a port of a container that it has not published itself
+        Permit("filter", "FORWARD", f"-d {settings.container_range} -m conntrack --ctstate DNAT", overrides=True),
+        Permit("filter", "OUTPUT", f"-o {ADMIT_OUT}"),
         # docker has such rules too, but not with "firewall-backend: nftables" or "iptables: false"
         Permit("filter", "FORWARD", f"-i {BRIDGE}"),
         Permit("filter", "FORWARD", f"-o {BRIDGE} -m conntrack --ctstate RELATED,ESTABLISHED,DNAT"),
@@ -103,7 +111,7 @@ def split_messages(data: bytes) -> Iterator[tuple[int, bytes]]:
 def is_damage(data: bytes) -> bool:
     """Whether a datagram of netlink says that an interface, a table or a rule that the network needs was deleted."""
     return any(
-        (kind == _DELETE_TABLE) or (kind == _DELETE_LINK and MESH.encode() in body) or
+        (kind == _DELETE_TABLE) or (kind == _DELETE_LINK and b"flotilla-" in body) or
         (kind == _DELETE_RULE and (b"filter\0" in body or b"raw\0" in body) and b"flotilla" in body)
         for kind, body in split_messages(data)
     )  # fmt: skip
@@ -137,19 +145,38 @@ async def watch(damaged: Callable[[], None]) -> None:
     await asyncio.gather(listen(_NETLINK_NETFILTER, _NFTABLES_GROUP), listen(socket.NETLINK_ROUTE, _LINK_GROUP))
 
 
-class Kernel:
-    """The rules of one machine."""
+class Loader:
+    """Loads tables of nftables, and after the first time only what has changed in them."""
 
-    def __init__(self, settings: NetworkSettings) -> None:
-        self._settings = settings
+    def __init__(self) -> None:
         self._loaded: Sequence[rules.Table] = ()
-        self._translations: dict[str, list[str]] = {}
-        self._running: dict[str, str] = {}
-        """The service of each address that has got connections for it, and may still have some."""
 
     def forget(self) -> None:
         """Have the next :meth:`load` load all rules, changed or not."""
         self._loaded = ()
+
+    async def load(self, tables: Sequence[rules.Table]) -> bool:
+        """Return whether anything has changed. Raises OSError."""
+        # noted before the call, so that damage during it is not forgotten
+        before, self._loaded = self._loaded, tables
+        if not (text := rules.render(tables, before)):
+            return False
+        try:
+            await run("nft", "--file", "-", text=text)
+        except BaseException as error:
+            self.forget()
+            if not before or not isinstance(error, CommandError):
+                raise
+            await self.load(tables)  # somebody else has changed the tables
+        return True
+
+
+class Kernel:
+    """The rules of one machine."""
+
+    def __init__(self, settings: NetworkSettings) -> None:
+        self._settings, self._loader = settings, Loader()
+        self.forget = self._loader.forget
 
     async def prepare(self) -> None:
         """Have packets forwarded, and let through iptables. Raises OSError."""
@@ -160,54 +187,17 @@ class Kernel:
                 path.write_text("1", "ascii")
         for permit in _permits(self._settings):
             await _let_through(permit)
+        if int(_HALF_CLOSED.read_text("ascii")) < HALF_CLOSED_SECONDS:
+            _HALF_CLOSED.write_text(str(HALF_CLOSED_SECONDS), "ascii")
 
     async def load(self, view: View, ports: Sequence[rules.BridgePort]) -> bool:
         """Load what has changed of the rules; returns whether anything has. Raises OSError."""
-        # noted before the call, so that damage during it is not forgotten
-        before, self._loaded = self._loaded, rules.build_tables(view, ports)
-        if not (text := rules.render(self._loaded, before)):
-            return False
-        try:
-            await run("nft", "--file", "-", text=text)
-        except BaseException as error:
-            self.forget()
-            if not before or not isinstance(error, CommandError):
-                raise
-            await self.load(view, ports)  # somebody else has changed the tables
-        return True
-
-    async def _find_connected(self, replicas: set[str]) -> set[str]:
-        """Return those of these addresses that may have connections for a service."""
-        if len(replicas) < 2:  # a listing costs as much as a deletion
-            return replicas
-        try:
-            listed = await run("conntrack", "-L", "-d", self._settings.service_range)
-        except CommandError:
-            return replicas
-        return {address for address in replicas if f"src={address} " in listed}
-
-    async def drop_stale_connections(self, view: View) -> None:
-        """A connection keeps the replica that its first packet got. Raises OSError.
-
-        Flows of UDP and unanswered attempts turn to another one as soon as that replica gets no new connections. All
-        others end when it does.
-        """
-        before, self._translations = self._translations, rules.translations(view)
-        left = {one for address, old in before.items() for one in old if one not in self._translations.get(address, ())}
-        running = {one.address: one.service for name in {*self._running.values()} for one in view.containers(name)}
-        gone = {address for address, service in self._running.items() if running.get(address) != service}
-        numbers = {self._settings.service_address(one.number): name for name, one in view.services.items()}
-        self._running = {address: service for address, service in self._running.items() if address not in gone}
-        self._running |= {one: numbers[address] for address, some in self._translations.items() for one in some}
-        for address in sorted(await self._find_connected(left | gone)):
-            for kind in [()] if address in gone else [("-p", "udp"), ("-p", "tcp", "--state", "SYN_SENT")]:
-                # it fails when there is no such connection
-                await succeeds("conntrack", "-D", *kind, "-d", self._settings.service_range, "--reply-src", address)
+        return await self._loader.load(rules.build_tables(view, ports))
 
 
 async def remove(settings: NetworkSettings) -> None:
     """Remove the network's rules and the route of its resolver, as far as they are there."""
-    for family in ("inet", "bridge"):
+    for family in ("inet", "bridge", "ip"):
         await succeeds("nft", "delete", "table", family, rules.TABLE)
     for permit in _permits(settings):
         await succeeds("iptables", "--wait", "--table", permit.table, "--delete", *permit.line.split()[1:])

@@ -27,8 +27,8 @@ _VXLAN_ID = "4711"
 _GO_SOCKET = Path(f"/run/wireguard/{MESH}.sock")
 
 
-def _mac(peer: Peer) -> str:
-    """VXLAN carries frames. Their addresses follow from the machines', so that nothing has to be asked."""
+def derive_mac(peer: Peer) -> str:
+    """Return a machine's address in the frames of VXLAN. It follows from its subnet, so nothing has to be asked."""
     return "02:46:" + IPv4Address(peer.gateway).packed.hex(":")
 
 
@@ -49,6 +49,14 @@ async def _list_addresses() -> list[str]:
     """Return the interface's IPv4 addresses as ADDRESS/LENGTH. A restored etcd may have changed the machine's."""
     links = json.loads(await run("ip", "-4", "-json", "address", "show", "dev", MESH) or "[]")
     return [f"{one['local']}/{one['prefixlen']}" for link in links for one in link.get("addr_info", ())]
+
+
+async def set_destinations(link: str, wanted: Mapping[str, str]) -> None:
+    """Have a VXLAN interface send the frames for each MAC address to this IP address. Raises OSError."""
+    present = {one["mac"] for one in json.loads(await run("bridge", "-json", "fdb", "show", "dev", link) or "[]")}
+    lines = [f"fdb del {mac} dev {link} self" for mac in present - wanted.keys()]
+    lines += [f"fdb replace {mac} dev {link} dst {address} self permanent" for mac, address in wanted.items()]
+    await run("bridge", "-batch", "-", text="".join(f"{line}\n" for line in lines))
 
 
 class Mesh:
@@ -109,12 +117,8 @@ class Mesh:
         self._applied = wanted
 
     async def _set_vxlan(self, own: Peer, peers: Mapping[str, Peer]) -> None:
-        await run("ip", "link", "set", MESH, "address", _mac(own))
-        wanted = {_mac(peer): peer.address for peer in peers.values()}
-        present = {one["mac"] for one in json.loads(await run("bridge", "-json", "fdb", "show", "dev", MESH) or "[]")}
-        lines = [f"fdb del {mac} dev {MESH} self" for mac in present - wanted.keys()]
-        lines += [f"fdb replace {mac} dev {MESH} dst {address} self permanent" for mac, address in wanted.items()]
-        await run("bridge", "-batch", "-", text="".join(f"{line}\n" for line in lines))
+        await run("ip", "link", "set", MESH, "address", derive_mac(own))
+        await set_destinations(MESH, {derive_mac(peer): peer.address for peer in peers.values()})
 
     async def apply(self, own: Peer, peers: Mapping[str, Peer], mtus: Mapping[str, int]) -> None:
         """Have the interface, with a route to each other machine. Raises OSError.
@@ -133,7 +137,7 @@ class Mesh:
             via = "" if settings.encryption else f"via {peer.gateway} onlink "
             wanted[peer.subnet] = f"{via}{source}" + (f" mtu {mtus[machine]}" if machine in mtus else "")
             if not settings.encryption:
-                lines.append(f"neighbour replace {peer.gateway} lladdr {_mac(peer)} dev {MESH} nud permanent")
+                lines.append(f"neighbour replace {peer.gateway} lladdr {derive_mac(peer)} dev {MESH} nud permanent")
         lines += [f"route replace {network} {way}" for network, way in wanted.items()]
         present = json.loads(await run("ip", "-4", "-json", "route", "show", "dev", MESH) or "[]")
         lines += [f"route delete {route['dst']} dev {MESH}" for route in present if route["dst"] not in wanted]

@@ -16,7 +16,7 @@ def _neighbours(view: View, client: Endpoint) -> list[Endpoint]:
 def _own_addresses(view: View, client: Endpoint, service: NetworkService) -> list[str]:
     """A program that is told its own name listens at the address, or looks for the other replicas."""
     if service.name != client.service or not client.unit:
-        return [view.settings.service_address(service.number)]
+        return [one.address for one in view.targets(service.name)] if service.dnsrr else [view.address_of(service.name)]
     others = [one.address for one in view.targets(service.name) if one.unit != client.unit]
     return [client.address, *others] if others else [client.address]
 
@@ -35,7 +35,10 @@ def addresses(view: View, client: Endpoint, name: str) -> list[str] | None:
         return [one.address for service in services for one in view.targets(service.name)]
     found = [one for one in (client, *_neighbours(view, client)) if name in one.names]
     # during an update two containers have one name
-    return [min(found, key=lambda one: (one != client, one.state == JOINING)).address] if found else None
+    named = min(found, key=lambda one: (one != client, one.state == JOINING), default=None)
+    if named is None:
+        return None
+    return [named.address if named == client else view.source_of(named)]
 
 
 def name_of(view: View, client: Endpoint, address: str) -> str:

@@ -24,13 +24,13 @@ from ...fleetd.cluster.files import File
 from . import haproxy
 from .haproxy import ADMIN_SOCKET, Configuration, Served, server_name
 from .system import CommandError, run
+from .udp_relay import HAS_IPV6, UdpRelay
 from .view import View
 
 UNIT = "flotilla-proxy.service"
 FILE = Path(f"{haproxy.DIRECTORY}/haproxy.cfg")
 RELOAD_SECONDS = 10.0
-_HAS_IPV6 = "/proc/net/if_inet6"  # there unless the kernel was started without
-#: With it, connections that wait at a listener which closes go to another one of the same port (Linux 5.14).
+_FREE_IT = "free it, or publish another one"
 
 
 def certificate_groups(view: View) -> set[str]:
@@ -61,7 +61,7 @@ def _certificate(application: str, route: Route) -> Path:
 def _bind_error(address: str, port: int) -> str:
     """Return why HAProxy could not listen there, or "". It shares a port with another HAProxy, as this test does."""
     families = [socket.AF_INET6 if ":" in address else socket.AF_INET]
-    for family in families + [socket.AF_INET6] * (not address and os.path.exists(_HAS_IPV6)):
+    for family in families + [socket.AF_INET6] * (not address and os.path.exists(HAS_IPV6)):
         with socket.socket(family) as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
@@ -109,16 +109,37 @@ class Proxy:
         self._refused: dict[Served, str] = {}
         """Routes that HAProxy has refused, with its words."""
         self._applied: tuple[str, Configuration, frozenset[str]] | None = None
+        self._free: set[tuple[str, range]] = set()
+        """Addresses with TCP ports at which nothing else has listened when they were tried."""
+        self._udp = UdpRelay()
 
     def forget(self) -> None:
         """Have the next :meth:`apply` look at HAProxy, whether anything has changed or not."""
         self._applied = None
         self._refused.clear()  # the reason may have passed
+        self._free.clear()
 
     def _refusal(self, application: str, route: Route) -> str:
-        if error := _bind_error(route.address, route.port):
-            return f"cannot listen at port {route.port} ({error}): free it, or publish another one"
+        if route.protocol == "tcp" and (route.address, route.ports) not in self._free:
+            for port in route.ports:
+                if error := _bind_error(route.address, port):
+                    return f"cannot listen at port {port} ({error}): {_FREE_IT}"
+            self._free.add((route.address, route.ports))
         return self._refused.get((application, route), "")
+
+    def select(self, view: View) -> tuple[list[Served], dict[str, list[str]]]:
+        """Return the routes that this machine serves, and by application why it leaves out others.
+
+        It takes the ports of those with UDP. A port that a program has is never served, not by the kernel either.
+        """
+        served, errors = haproxy.select(view, self._refusal)
+        self._free &= {(route.address, route.ports) for _application, route in served}
+        of_udp = (route for _application, route in served if route.mode == "udp" and route.service in view.services)
+        taken = self._udp.serve({route: view.address_of(route.service) for route in of_udp})
+        for application, route in (one for one in served if one[1] in taken):
+            ports = f"{route.port}" + f"-{route.ports[-1]}" * (route.count > 1)
+            errors.setdefault(application, []).append(f"cannot listen at port {ports}/udp ({taken[route]}): {_FREE_IT}")
+        return [one for one in served if one[1] not in taken], errors
 
     def _certificates(self, served: Sequence[Served]) -> dict[str, str]:
         """Return the text of each list of certificates. A host that has no usable one fails alone."""
@@ -155,10 +176,13 @@ class Proxy:
 
     async def apply(self, view: View) -> None:
         """Return when HAProxy serves what the view says. Raises OSError."""
-        served, self.errors = haproxy.select(view, self._refusal)
-        wanted, lists = haproxy.configuration(view, served, os.path.exists(_HAS_IPV6)), self._certificates(served)
+        served, self.errors = self.select(view)
+        served = [one for one in served if one[1].protocol == "tcp"]
+        wanted, lists = haproxy.configuration(view, served, os.path.exists(HAS_IPV6)), self._certificates(served)
         version = hashlib.sha256(repr((wanted.lines, wanted.backends, lists)).encode()).hexdigest()[:16]
-        running = frozenset(one.address for _name, route in served for one in view.containers(route.service))
+        running = frozenset(
+            one.address for _name, route in served if not route.is_forwarded for one in view.containers(route.service)
+        )
         if (version, wanted, running) == self._applied:
             return None
         self._applied = None
@@ -199,7 +223,7 @@ class Proxy:
     async def _set_servers(self, view: View, wanted: Configuration, running: frozenset[str]) -> None:
         """Change the servers without a reload, which would leave a process behind for each lasting connection."""
         rows = csv.DictReader((await ask("show stat -1 4 -1")).splitlines())  # of all backends, the servers alone
-        present = {(row["# pxname"], row["addr"]): row["status"] for row in rows}
+        present = {(row["# pxname"], row["addr"]): row["status"] for row in rows if row["# pxname"] in wanted.servers}
         for backend, places in wanted.servers.items():
             for place in sorted(places):
                 name = f"{backend}/{server_name(place)}"

@@ -60,11 +60,13 @@ def free_subnet(settings: NetworkSettings, taken: Iterable[str], had: str) -> st
 
 
 @lru_cache(1024)
-def _is_cut_off(presence: bytes) -> bool:
+def _read_presence(presence: bytes) -> tuple[str, bool]:
+    """Return the id of a machine's boot, and whether it says that it is cut off."""
     # the engine reports a damaged record
     with suppress(RecordError):
-        return NETWORK in decode_machine("", "", presence).faults
-    return False
+        machine = decode_machine("", "", presence)
+        return machine.boot_id, NETWORK in machine.faults
+    return "", False
 
 
 class Registry:
@@ -129,7 +131,8 @@ class Registry:
         Applications and metadata that have vanished are then kept as well.
         """
         keys, kvs = self.keys, self._kvs.values()
-        present = frozenset(keys.split(kv.key)[1] for kv in self._below(keys.all("presence")))
+        present = {keys.split(kv.key)[1]: _read_presence(kv.value) for kv in self._below(keys.all("presence"))}
+        boots = {machine: boot for machine, (boot, _is_cut_off) in present.items() if boot}
         peers = self.peers(view.settings)
         applications = checks.applications(decode_all(ApplicationNetwork, keys.network(), kvs))
         known = set(map(keys.endpoints, view.endpoints))
@@ -138,17 +141,16 @@ class Registry:
             for machine, one in decode_all(
                 Endpoints, keys.endpoints(), (kv for kv in kvs if kv.key not in known)
             ).items()
-            if machine in peers
+            # a machine that has returned is present before it has said that its containers are gone
+            if machine in peers and one.boot_id in ("", boots.get(machine, one.boot_id))
         }
         announced = (services.decode(keys, kv) for kv in self._below(keys.all("announce")))
         is_present = self._machine in present
         return replace(
             view,
             peers={**peers, **view.peers},
-            present=present,
-            cut_off=frozenset(
-                keys.split(kv.key)[1] for kv in self._below(keys.all("presence")) if _is_cut_off(kv.value)
-            ),
+            present=frozenset(present),
+            cut_off=frozenset(machine for machine, (_boot, is_cut_off) in present.items() if is_cut_off),
             applications=applications if is_present else {**view.applications, **applications},
             endpoints={**endpoints, **view.endpoints},
             announced=tuple(one for one in announced if one and checks.is_address(one.address)),

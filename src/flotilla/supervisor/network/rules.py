@@ -11,13 +11,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from typing import NamedTuple
 
-from ...common.network import BRIDGE, ETCD_GATEWAY_PORT, MESH, RESOLVER_PORT
+from ...common.network import BRIDGE, ETCD_GATEWAY_PORT, MESH, PORTS_LINK, PORTS_LINK_PORT, RELAY_ADDRESS, RESOLVER_PORT
 from . import queries
 from .view import View
 
 #: Tables of their own, as docker rewrites its tables and the host may have a firewall.
 TABLE = "flotilla-network"
 _BRIDGE, _MESH, _OURS = f'"{BRIDGE}"', f'"{MESH}"', f'{{ "{BRIDGE}", "{MESH}" }}'
+_PORTS_LINK, _ALL_OURS = f'"{PORTS_LINK}"', f'{{ "{BRIDGE}", "{MESH}", "{PORTS_LINK}" }}'
+#: The mark of this process's packets that belong to no connection which the kernel is to follow.
+UNTRACKED_MARK = 0x47000000
+SYN = "tcp flags & (syn | ack | rst) == syn"
 _DNS = "meta l4proto { tcp, udp } th dport"
 #: Where clouds tell a machine its user-data and credentials: most at link-local addresses; Alibaba, Azure and Oracle's
 #: first cloud at the others.
@@ -60,6 +64,8 @@ _HOOKS = {
     "prerouting": "type nat hook prerouting priority -110;",
     "output": "type nat hook output priority -110;",
     "postrouting": "type nat hook postrouting priority 90;",
+    "arrived": "type nat hook input priority 90;",
+    "untracked": "type filter hook output priority -300;",
     "input": "type filter hook input priority -15;",
     "forward": "type filter hook forward priority -15;",
     "leaving": "type filter hook output priority -15;",
@@ -76,16 +82,21 @@ class BridgePort(NamedTuple):
     address: str
 
 
-def _set(elements: Iterable[object]) -> str:
+def format_set(elements: Iterable[object]) -> str:
+    """Return an anonymous set of nftables, or a map if each element is "KEY : VALUE"."""
     return f"{{ {', '.join(sorted({str(one) for one in elements}))} }}"
 
 
 class Table(NamedTuple):
-    """Our table of one family: the rules of its chains and the elements of its named sets, by name."""
+    """Our table of one family: the rules of its chains and the elements of its named sets, by name.
+
+    :ivar hooks: the type, hook and priority of each base chain, by name
+    """
 
     family: str
     chains: Mapping[str, Sequence[str]]
     sets: Mapping[str, Set[str]]
+    hooks: Mapping[str, str] = _HOOKS
 
 
 def _render_reset(table: Table) -> Iterator[str]:
@@ -93,7 +104,7 @@ def _render_reset(table: Table) -> Iterator[str]:
     place = f"{table.family} {TABLE}"
     yield f"table {place} {{"
     yield from (f" set {name} {{ type {_SET_TYPES[name]}; }}" for name in table.sets)
-    yield from (f" chain {name} {{ {_HOOKS.get(name, '')} }}" for name in table.chains)
+    yield from (f" chain {name} {{ {table.hooks.get(name, '')} }}" for name in table.chains)
     yield f"}}\nflush table {place}"
     yield from (f"flush set {place} {name}" for name in table.sets)
 
@@ -103,7 +114,7 @@ def _render_changes(table: Table, old: Table) -> Iterator[str]:
     for name, elements in table.sets.items():
         had = old.sets.get(name, frozenset())
         changes = {"delete": had - elements, "add": elements - had}
-        yield from (f"{verb} element {place} {name} {_set(some)}" for verb, some in changes.items() if some)
+        yield from (f"{verb} element {place} {name} {format_set(some)}" for verb, some in changes.items() if some)
     for name, rules in table.chains.items():
         if rules != old.chains.get(name):
             if name in old.chains:
@@ -127,16 +138,54 @@ def translations(view: View) -> dict[str, list[str]]:
     clients = {one.service for one in view.local.values()}
     clients |= {name for name, service in view.services.items() if service.host_network and service.uses}
     return {
-        view.settings.service_address(view.services[name].number): sorted({one.address for one in view.targets(name)})
-        for name in sorted(set[str]().union(*map(view.reachable, clients)))
+        view.address_of(name): sorted({one.address for one in view.targets(name)})
+        for name in sorted(view.published.union(*map(view.reachable, clients)))
     }
+
+
+def format_choice(targets: Sequence[str], chooser: str = "numgen inc mod {}") -> str:
+    """Return the expression that gives a connection one of these addresses; ``chooser`` gets their number."""
+    choices = ", ".join(f"{number} : {target}" for number, target in enumerate(targets))
+    return f"{chooser.format(len(targets))} map {{ {choices} }}"
 
 
 def _services(view: View) -> Iterator[str]:
     for address, found in translations(view).items():
         if targets := [target for target in found if ":" not in target]:
-            choices = ", ".join(f"{number} : {target}" for number, target in enumerate(targets))
-            yield f"ip daddr {address} dnat ip to numgen inc mod {len(targets)} map {{ {choices} }}"
+            yield f"ip daddr {address} dnat ip to {format_choice(targets)}"
+
+
+def _callers(view: View) -> list[str]:
+    """Return the rule by which a single replica calls from its service's address.
+
+    The machine of the called container applies it, as a tunnel admits only the addresses of its own machine.
+    """
+    containers = (one for service in view.callers for one in view.containers(service.name))
+    sources = {one.address: source for one in containers if (source := view.source_of(one)) != one.address}
+    pairs = format_set(f"{address} : {source}" for address, source in sources.items())
+    return [f"snat ip to ip saddr map {pairs}"] if sources else []
+
+
+def _delays(view: View) -> Iterator[str]:
+    """Yield the rules that drop attempts to connect to an awaited service in place of refusing them: TCP repeats them.
+
+    A replica that is starting gets them, as it may need its peers. Its refusals are dropped until it listens.
+    """
+    if awaited := [view.address_of(name) for name in view.awaited & view.services.keys()]:
+        yield f"ip daddr {format_set(awaited)} {SYN} drop"
+        is_refusal = "tcp flags rst ct direction reply ct status & assured == 0"
+        yield f"ct original ip daddr {format_set(awaited)} {is_refusal} drop"
+
+
+def _leaving(view: View) -> Iterator[str]:
+    settings = view.settings
+    yield "jump delays"
+    # the relay of published ports, which unlike a name lead to no replica that is starting
+    for name in sorted(name for name in view.published if not view.ready(name)):
+        verdict = "drop" if name in view.awaited else "goto refuse"
+        yield f"ip saddr {RELAY_ADDRESS} ct state new ct original ip daddr {view.address_of(name)} {verdict}"
+    yield f'ip daddr {settings.service_range} oif != "lo" ct state new goto refuse'  # a service that has no replica
+    yield f'ip daddr {settings.container_range} oifname != {_ALL_OURS} oif != "lo" goto no_tunnel'
 
 
 def _permissions(view: View) -> Iterator[str]:
@@ -148,18 +197,18 @@ def _permissions(view: View) -> Iterator[str]:
     for services, addresses in sorted(sources.items()):
         found = (one.address for service in services for one in view.containers(service))
         if targets := [address for address in found if view.is_container(address) or address in view.gateways]:
-            yield f"ip saddr {_set(addresses)} ip daddr {_set(targets)} accept"
+            yield f"ip saddr {format_set(addresses)} ip daddr {format_set(targets)} accept"
 
 
 def _strangers(view: View) -> list[str]:
-    return [f"ip saddr != {_set(view.local)} drop"] if view.local else ["drop"]
+    return [f"ip saddr != {format_set(view.local)} drop"] if view.local else ["drop"]
 
 
 def _internal(view: View) -> list[str]:
     """A container whose service is not known reaches nothing."""
     known = view.services
     closed = [address for address, one in view.local.items() if one.service not in known or known[one.service].internal]
-    return [f"ip saddr {_set(closed)} goto refuse"] if closed else []
+    return [f"ip saddr {format_set(closed)} goto refuse"] if closed else []
 
 
 def _cloud_metadata(view: View) -> list[str]:
@@ -167,7 +216,11 @@ def _cloud_metadata(view: View) -> list[str]:
     asking = {name for name, service in view.services.items() if service.cloud_metadata}
     closed = [address for address, one in view.local.items() if one.service not in asking]
     # by the original address, as a machine may lead it to an agent of its own
-    return [f"ip saddr {_set(closed)} ct original ip daddr {_set(CLOUD_METADATA)} goto refuse"] if closed else []
+    return (
+        [f"ip saddr {format_set(closed)} ct original ip daddr {format_set(CLOUD_METADATA)} goto refuse"]
+        if closed
+        else []
+    )
 
 
 def _hosts(view: View) -> dict[str, list[str]]:
@@ -182,7 +235,7 @@ def _from_container(view: View) -> Iterator[str]:
     yield from _strangers(view)
     yield f"ip daddr {settings.service_range} goto refuse"  # a service that has no replica
     if settings.private_ports and view.gateways:
-        yield f"ip daddr {_set(view.gateways)} tcp dport {_set(settings.private_ports)} goto refuse"
+        yield f"ip daddr {format_set(view.gateways)} tcp dport {format_set(settings.private_ports)} goto refuse"
     yield from _permissions(view)
     yield from _internal(view)
     yield from _cloud_metadata(view)
@@ -191,7 +244,7 @@ def _from_container(view: View) -> Iterator[str]:
     yield f"ip daddr {settings.container_range} goto refuse"
     yield f"oifname {_BRIDGE} drop"  # broadcast and multicast, which the containers of all applications would get
     if settings.private_ports and "ip" in hosts:
-        yield f"ip daddr {_set(hosts['ip'])} tcp dport {_set(settings.private_ports)} goto refuse"
+        yield f"ip daddr {format_set(hosts['ip'])} tcp dport {format_set(settings.private_ports)} goto refuse"
 
 
 def _forward(view: View) -> Iterator[str]:
@@ -199,28 +252,37 @@ def _forward(view: View) -> Iterator[str]:
     # The tunnel takes smaller packets than the bridge, and ICMP that says so is often lost.
     for side in ("iifname", "oifname"):
         yield f"{side} {_MESH} tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu"
-    yield f"ip daddr {settings.container_range} oifname != {_OURS} goto no_tunnel"
+    yield f"ip daddr {settings.container_range} oifname != {_ALL_OURS} goto no_tunnel"
     if not settings.encryption:  # other machines would take a container's packets for this one's
-        yield from (f"{kind} daddr {_set(some)} udp dport {settings.port} drop" for kind, some in _hosts(view).items())
-    yield f"iifname != {_OURS} oifname != {_OURS} accept"
+        yield from (
+            f"{kind} daddr {format_set(some)} udp dport {settings.port} drop" for kind, some in _hosts(view).items()
+        )
+    yield f"iifname != {_ALL_OURS} oifname != {_ALL_OURS} accept"
     yield "meta nfproto != ipv4 drop"  # no rule below judges it
+    yield "jump delays"
     yield "ct state established,related accept"
     yield "ct state invalid drop"
     yield "ct original ip daddr 127.0.0.0/8 drop"  # the engine translates it whoever has sent it
     yield f"iifname {_BRIDGE} goto from_container"
-    yield f"iifname {_MESH} oifname {_BRIDGE} accept"
-    yield f"oifname {_BRIDGE} ct status dnat ip saddr != {settings.container_range} accept"  # a published port
+    yield f"iifname {{ {_MESH}, {_PORTS_LINK} }} oifname {_BRIDGE} accept"
+    # a published port
+    yield f"oifname {{ {_BRIDGE}, {_PORTS_LINK} }} ct status dnat ip saddr != {settings.container_range} accept"
     yield "goto refuse"
 
 
 def _input(view: View) -> Iterator[str]:
     settings = view.settings
+    # what is inside may have any source address, so only machines may send it
+    if view.gateways:
+        yield f"udp dport {PORTS_LINK_PORT} iifname {_MESH} ip saddr {format_set(view.gateways)} accept"
+    yield f"udp dport {PORTS_LINK_PORT} drop"
+    yield "jump delays"
     yield 'iif "lo" accept'
     yield f"iifname {_BRIDGE} meta nfproto != ipv4 drop"  # no rule below judges it
     yield f"iifname {_BRIDGE} ip daddr {settings.resolver} udp dport {RESOLVER_PORT} jump queries"
     if not settings.encryption:
         for family, some in _hosts(view).items():
-            yield f"{family} saddr {_set(some)} udp dport {settings.port} accept"
+            yield f"{family} saddr {format_set(some)} udp dport {settings.port} accept"
         yield f"udp dport {settings.port} drop"
     yield "ct state established,related accept"
     yield f"iifname != {_OURS} ip daddr {{ {settings.container_range}, {settings.service_range} }} drop"
@@ -228,9 +290,9 @@ def _input(view: View) -> Iterator[str]:
     yield from _strangers(view)
     yield f"ip daddr {settings.resolver} {_DNS} {RESOLVER_PORT} accept"
     if users := view.etcd_users:
-        yield f"ip saddr {_set(users)} ip daddr {settings.resolver} tcp dport {ETCD_GATEWAY_PORT} accept"
+        yield f"ip saddr {format_set(users)} ip daddr {settings.resolver} tcp dport {ETCD_GATEWAY_PORT} accept"
     if settings.private_ports:
-        yield f"tcp dport {_set(settings.private_ports)} goto refuse"
+        yield f"tcp dport {format_set(settings.private_ports)} goto refuse"
     yield from _permissions(view)  # for services in this machine's own network
     yield from _internal(view)
     yield from _cloud_metadata(view)
@@ -264,6 +326,8 @@ def build_tables(view: View, ports: Sequence[BridgePort]) -> list[Table]:
         # Nothing leaves in clear. Open connections wait, as the tunnel may only be restarting.
         "no_tunnel": ["ct state established drop", "goto refuse"],
         "services": _services(view),
+        "callers": _callers(view),
+        "delays": _delays(view),
         "queries": _queries(view),
         "from_container": _from_container(view),
         "prerouting": [
@@ -273,13 +337,16 @@ def build_tables(view: View, ports: Sequence[BridgePort]) -> list[Table]:
         ],
         "output": [f"ip daddr {services} jump services"],
         "postrouting": [
+            f"oifname {_BRIDGE} jump callers",
             # keeps the address, and with that the engine's masquerade away
             f"ip saddr {containers} ip daddr {containers} snat ip to ip saddr",
             f'ip saddr {containers} oifname != {_OURS} oif != "lo" masquerade',
         ],
+        "arrived": [f"ip daddr {containers} jump callers"],  # at a service in this machine's own network
+        "untracked": [f"meta mark {UNTRACKED_MARK:#x} notrack"],
         "input": _input(view),
         "forward": _forward(view),
-        "leaving": [f'ip daddr {containers} oifname != {_OURS} oif != "lo" goto no_tunnel'],
+        "leaving": _leaving(view),
     }
     of_packets = Table("inet", {name: list(rules) for name, rules in chains.items()}, {})
     return [of_packets, _build_bridge_table(view, ports)]

@@ -31,6 +31,7 @@ class View:
     :ivar peers: by machine id, this machine among them
     :ivar present: ids of the machines that fleet counts as alive
     :ivar cut_off: those of them that say that they reach no other machine
+    :ivar silent: ids of machines that do not answer this one, as far as it watches them
     :ivar endpoints: by machine id
     :ivar metadata: of this machine
     :ivar etcd_hosts: addresses of etcd's members, which need not be machines
@@ -46,6 +47,8 @@ class View:
     metadata: Mapping[str, str] = field(default_factory=dict)
     etcd_hosts: tuple[str, ...] = ()
     cut_off: frozenset[str] = frozenset()
+    silent: frozenset[str] = frozenset()
+    awaited: frozenset[str] = frozenset()
     _names: dict[str, dict[str, list[NetworkService]]] = field(default_factory=dict, compare=False, init=False)
 
     @cached_property
@@ -70,12 +73,14 @@ class View:
     def _by_service(self) -> dict[str, list[tuple[bool, Endpoint]]]:
         """All containers of each service, each with whether its machine is present.
 
-        That a machine is absent may be etcd's fault alone. So its replicas count until they run elsewhere.
+        That a machine is absent may be etcd's fault alone. So its replicas count until they run elsewhere, or it is
+        silent too.
         """
+        reached, dead = self.present - self.cut_off - self.silent, self.silent - self.present
         found = [
-            (machine == self.machine or (machine in self.present and machine not in self.cut_off), endpoint)
+            (machine == self.machine or machine in reached, endpoint)
             for machine, endpoints in sorted(self.endpoints.items())
-            if machine in self.peers or machine == self.machine
+            if (machine in self.peers and machine not in dead) or machine == self.machine
             for endpoint in endpoints
         ]
         placed = {endpoint.unit for is_present, endpoint in found if is_present}
@@ -103,6 +108,28 @@ class View:
         While none is healthy, those that have not been yet do: members of a cluster get healthy by finding each other.
         """
         return self.ready(service) or self._replicas(service, STARTING)
+
+    @cached_property
+    def published(self) -> frozenset[str]:
+        """The services that have ports which the kernel forwards."""
+        routes = (route for network in self.applications.values() for route in network.routes)
+        return frozenset(route.service for route in routes if route.is_forwarded and route.service in self.services)
+
+    @cached_property
+    def callers(self) -> list[NetworkService]:
+        """The services that may connect to a container of this machine."""
+        own = {one.service for one in self.endpoints.get(self.machine, ())} & self.services.keys()
+        networks = {network for name in own for network in self.services[name].networks}
+        return [one for one in self.services.values() if one.networks.keys() & networks or {*one.uses.values()} & own]
+
+    def address_of(self, service: str) -> str:
+        """Return the address of a service that is known."""
+        return self.settings.service_address(self.services[service].number)
+
+    def source_of(self, container: Endpoint) -> str:
+        """Return the address from which other containers see a container call."""
+        service = self.services.get(container.service)
+        return self.address_of(service.name) if service and service.is_single and container.unit else container.address
 
     @cached_property
     def etcd_users(self) -> dict[str, str]:
