@@ -3,7 +3,9 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A server and its clients for the containers of tests/network. Only the standard library.
 
-peer.py serve PORT...         answers each line, by TCP and UDP, with NAME and the line; "big" with a megabyte
+peer.py serve PORT...         answers each line, by TCP and UDP, with NAME and the line; "big" with a megabyte, and
+                              "who" with the client's address
+peer.py listen PLACE          only reads from one connection, and prints the time at which it ends
 peer.py ask KIND PLACE...     prints what each HOST:PORT answers by tcp or udp, or "-"
 peer.py hold PLACE FILE       asks over one connection until the file is there, and prints "held" or "lost"
 peer.py first PLACE NAME      asks until NAME answers, and prints the time
@@ -13,6 +15,7 @@ peer.py capture INTERFACE WORD FILE     prints how many packets had the word, an
 
 from __future__ import annotations
 
+import contextlib
 import os
 import socket
 import socketserver
@@ -24,15 +27,19 @@ from concurrent.futures import ThreadPoolExecutor
 NAME = os.environ.get("NAME", "").encode()
 
 
+def _greet(line: bytes, client: str) -> bytes:
+    return (client.encode() if line == b"who\n" else NAME) + b" " + line
+
+
 class Lines(socketserver.StreamRequestHandler):
     def handle(self) -> None:
         for line in self.rfile:
-            self.wfile.write(b"x" * 2**20 + b"\n" if line == b"big\n" else NAME + b" " + line)
+            self.wfile.write(b"x" * 2**20 + b"\n" if line == b"big\n" else _greet(line, self.client_address[0]))
 
 
 class Datagrams(socketserver.BaseRequestHandler):
     def handle(self) -> None:
-        self.request[1].sendto(NAME + b" " + self.request[0], self.client_address)
+        self.request[1].sendto(_greet(self.request[0], self.client_address[0]), self.client_address)
 
 
 def serve(*ports: str) -> None:
@@ -46,7 +53,8 @@ def serve(*ports: str) -> None:
 
 def _connect(kind: str, place: str, seconds: float) -> socket.socket:
     host, _colon, port = place.rpartition(":")
-    connection = socket.socket(socket.AF_INET, socket.SOCK_STREAM if kind == "tcp" else socket.SOCK_DGRAM)
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    connection = socket.socket(family, socket.SOCK_STREAM if kind == "tcp" else socket.SOCK_DGRAM)
     connection.settimeout(seconds)
     if source := os.environ.get("SOURCE"):
         connection.setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1)
@@ -86,6 +94,13 @@ def hold(place: str, file: str) -> None:
         print("lost")
     else:
         print("held")
+
+
+def listen(place: str) -> None:
+    with _connect("tcp", place, 120) as connection, contextlib.suppress(ConnectionResetError):
+        print("open", flush=True)
+        connection.recv(1)
+    print(time.time())
 
 
 def first(place: str, name: str) -> None:

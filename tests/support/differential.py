@@ -58,8 +58,8 @@ _DOCKER_QUESTIONS = {
 
 
 def _is_proxied(port: Json) -> bool:
-    """Whether the cluster's proxy publishes a port in place of the engine, so that only its answer can be compared."""
-    return bool(port.get("published", "").isdigit() and port["protocol"] == "tcp" and port.get("mode") != "host")
+    """Whether the cluster publishes a port in place of the engine, so that only its answer can be compared."""
+    return bool(port.get("published", "").isdigit() and port.get("mode") != "host")
 
 
 def _describe_mounts(known: Json, service: Json) -> Iterator[str]:
@@ -79,7 +79,7 @@ def _describe_in_engine(known: Json, service: Json, names: dict[str, str]) -> Js
     ours = [*_OURS, *(field for field, key in _OURS_WITHOUT.items() if key not in service)]
     shown = {key: value for key, value in (known["Config"] | known["HostConfig"]).items() if value and key not in ours}
     labels = (key for key in shown["Labels"] if not key.startswith(("com.docker.compose.", "flotilla", "OBJECT_")))
-    proxied = {f"{one['target']}/tcp" for one in service.get("ports", ()) if _is_proxied(one)}
+    proxied = {f"{one['target']}/{one['protocol']}" for one in service.get("ports", ()) if _is_proxied(one)}
     for key in shown.keys() & {"NetworkMode", "PidMode", "IpcMode"}:
         shown[key] = names.get(shown[key].removeprefix("container:"), shown[key])
     return shown | {

@@ -147,7 +147,7 @@ def find_conflicts(
 
 def published_by_others(state: ClusterState, protocol: str = "tcp") -> dict[int, str]:
     """Map each port that a proxy of another application has to words such as "on all machines by service ..."."""
-    owners = {}
+    owners: dict[int, str] = {}
     for application, network in state.other_networks.items():
         for route in (one for one in network.routes if one.protocol == protocol):
             who = f"service {route.service}" if route.service else route.proxy

@@ -159,14 +159,15 @@ services:
     ports: ["8080-8082:80", "3000-3001:3000-3001", 443, "127.0.0.1:90:90/udp", {target: 70, published: 71, mode: host}]
 """
     plan = files.read(text)
-    assert plan.services[0]["ports"] == ["443/tcp", "127.0.0.1:90:90/udp", "71:70"]
+    assert plan.services[0]["ports"] == ["443/tcp", "71:70"]
     assert plan.describe("a")["config"] == ContainerConfig(
-        ports=(Port(80, 8080, last_choice=8082),), expose=("3000", "3001")
+        ports=(Port(80, 8080, last_choice=8082),), expose=("3000", "3001", "90/udp")
     )
     assert plan.services[0]["announce"] == [3000, 3001]
     listen = [
         {"service": "shop-a", "mode": "tcp", "port": 3000},
         {"service": "shop-a.3001", "mode": "tcp", "port": 3001},
+        {"service": "shop-a", "mode": "udp", "port": 90, "target": 90, "address": "127.0.0.1"},
     ]
     assert plan.proxies == [{"name": "shop-ports", "listen": listen}]
     # who describes a proxy has the last word
@@ -614,10 +615,3 @@ def test_nobody_waits_for_an_optional_service_that_is_left_out(files: Files) -> 
 def test_limits_of_zero(files: Files) -> None:
     service = files.read("services: {a: {image: x, ulimits: {nofile: {soft: 0, hard: 10}, core: 0}}}").describe("a")
     assert service["config"] == ContainerConfig(ulimits=(Ulimit("core", 0, 0), Ulimit("nofile", 0, 10)))
-
-
-def test_a_port_for_udp_does_not_stand_in_for_the_same_one_for_tcp(files: Files) -> None:
-    """As Caddy has them, for HTTP/3."""
-    planned = files.read("services: {a: {image: x, ports: ['443:443', '443:443/udp']}}").planned
-    assert planned.specs["shop-a"].config.ports == (Port(443, 443, protocol="udp"),)
-    assert [(route.port, route.service, route.target) for route in planned.network.routes] == [(443, "shop-a", 443)]

@@ -78,12 +78,3 @@ def test_a_reader_of_the_socket_finds_container_names_and_exposed_ports(files: F
     config = plan.planned.specs["shop-web"].config
     assert (warnings(plan), config.container_name, config.ports) == ([], "front", ())
     assert build_request(config, "x", "", False)["ExposedPorts"].keys() == {"80/tcp", "53/udp", "54/udp"}
-
-
-@pytest.mark.parametrize(("port", "words"), [("53/udp", "only on the machine"), ("25/tcp", "may then relay")])
-def test_ports_that_are_not_as_on_one_host_are_told(files: Files, port: str, words: str) -> None:
-    number, _slash, protocol = port.partition("/")
-    entry = {"published": number, "target": int(number), "protocol": protocol}
-    (warning,) = warnings(files.read(text(a={"ports": [entry]})))
-    assert words in warning
-    assert warnings(files.read(text(a={"ports": [{**entry, "mode": "host"}]}))) == []

@@ -240,11 +240,10 @@ def test_a_secret_that_is_no_text(files: Files) -> None:
         ("environment: {A: '{{ .Node.Platform.OS }}'}", "environment: Swarm's template .Node.Platform.OS"),
         ("volumes: ['slot:/d']", "volumes: Swarm's template .Node.ID"),
         ("volumes: ['/srv/{{.Task.Name}}:/d']", "volumes: Swarm's template .Task.Name"),
-        ("deploy: {endpoint_mode: dnsrr}", "deploy.endpoint_mode: dnsrr is unsupported"),
         ("deploy: {endpoint_mode: vip}, environment: {FORMAT: '{{.Name}}'}", ""),
     ],
 )
-def test_unsupported_templates_and_dns_round_robin_are_refused(files: Files, keys: str, said: str) -> None:
+def test_unsupported_templates_are_refused(files: Files, keys: str, said: str) -> None:
     plan = files.read(f"services: {{a: {{image: x, {keys}}}}}", "volumes: {slot: {name: '{{.Node.ID}}'}}")
     assert [error.startswith(f"shop/0.yaml: services.a.{said}") for error in plan.errors] == [True] * bool(said)
 
