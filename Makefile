@@ -323,6 +323,9 @@ bench-deploy: venv ## 100 replicas beside the engine's API alone and Swarm, and 
 bench-network: venv ## what the network costs: site.yml, memory, starts, throughput and names, beside 051072ef
 	@$(BIN)/python tests/bench/bench_network.py
 
+bench-ports: venv ## requests a second at a published port, beside docker's own and beside c9fdd6ba
+	@$(BIN)/python tests/bench/bench_ports.py
+
 bench-quadlets: venv ## 100 Quadlets until they are active, beside 100 services with docker: about six minutes
 	@$(BIN)/python tests/bench/bench_quadlets.py
 

@@ -43,6 +43,17 @@ def test_tcp_udp_and_ranges_of_a_compose_file_are_forwarded_and_take_no_port_of_
     assert read.services[0]["announce"] == [25, 80, 81, 443, 31000]
 
 
+def test_listen_of_a_compose_file_takes_udp_and_waits_for_no_port_then(files: Files) -> None:
+    ours = {"a": {"listen": [{**DNS, "allow": ["192.0.2.0/24"]}]}}
+    services = {"a": {"image": "x"}, "b": {"image": "x", "ports": ["53:53"]}}
+    read = files.read(json.dumps({"services": services, "x-flotilla": ours}))
+    assert (read.errors, read.planned.specs["shop-a"].ready_ports) == ([], ())
+    assert {(one.mode, one.service, one.target) for one in read.planned.network.routes} == {
+        ("tcp", "shop-b", 53),
+        ("udp", "shop-a", 53),
+    }
+
+
 def test_a_range_of_thousands_is_refused(files: Files) -> None:
     (error,) = compose(files, ports=["10000-20000:10000-20000/udp"]).errors
     assert "services.a.ports: 10001 ports would" in error

@@ -115,14 +115,15 @@ async def test_ports_and_volumes_that_others_hold_are_reported(play: Play) -> No
         "/containers/2/json": container("ours", 8081, flotilla=""),
         "/volumes": {"Volumes": [{"Name": "data"}]},
     }
-    play("ss", """echo 'LISTEN 0 511 [::]:80 [::]:* users:(("nginx",pid=7,fd=6))'""")
+    of_tcp, of_udp = 'LISTEN 0 511 [::]:80 [::]:* users:(("nginx",pid=7,fd=6))', "UNCONN 0 0 0.0.0.0:51871 0.0.0.0:*"
+    play("ss", f"""case "$*" in *--tcp*) echo '{of_tcp}';; *) echo '{of_udp}';; esac""")
     report = await list_resources(answers)
     assert report.volumes == ("data",)
     assert report.containers == (
         ForeignContainer("theirs", ("data",), running=True, mounts={"/a": "data", "/b": "read", "/c": "/srv"}),
     )
     held = (Listener(80, "nginx"), Listener(8080, container="theirs"), Listener(8081, container="ours"))
-    assert report.listeners == held
+    assert report.listeners == (*held, Listener(53, "", "ours", "udp"), Listener(51871, protocol="udp"))
 
 
 def test_every_call_is_answered_by_this_program_or_by_fleetd() -> None:

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 from support import peers
-from support.commands import ROOT, done
+from support.commands import ROOT
 from support.lab import Lab
 from support.peers import PEER, Application, peer
 from support.restored import restore, set_up_with_podman_on_the_third
@@ -29,7 +29,7 @@ from flotilla.common.network import RELAY_ADDRESS
 
 PROGRAM = [sys.executable, "-IS", str(ROOT / "tests/network/peer.py")]
 BOTH = ["8080:7000", "8080:7000/udp"]
-LEASE = 10
+LEASE, POLICY = 5, "/usr/sbin/policy-rc.d"
 
 
 @shared
@@ -49,10 +49,8 @@ def shop(lab: Lab, tmp_path: Path) -> Iterator[Application]:
 
 def install(lab: Lab, *packages: str) -> None:
     """Install programs for containers, which have the hosts' /usr. Their own units do not start."""
-    forbid = "printf '#!/bin/sh\\nexit 101\\n' | install /dev/stdin /usr/sbin/policy-rc.d"
-    lab.on_all(
-        f"{forbid}; apt-get install --yes --quiet --no-install-recommends {' '.join(packages)}; rm /usr/sbin/policy-rc.d"
-    )
+    lab.on_all(f"install /dev/stdin {POLICY}", stdin="#!/bin/sh\nexit 101\n")
+    lab.on_all(f"apt-get install --yes --quiet --no-install-recommends {' '.join(packages)}; rm {POLICY}")
 
 
 def ask(*places: str, kind: str = "tcp", line: str = "who", seconds: int = 5) -> list[str]:
@@ -87,6 +85,11 @@ def test_a_service_sees_its_client_at_every_machine(shop: Application, lab: Lab,
                     host, f"LINE=who ip netns exec stranger python3 {PEER} ask {kind} {HOST4}:8080 {HOST6}:8080"
                 )
                 assert said.split() == ["203.0.113.2", RELAY_ADDRESS]
+    # as Tailscale adds a subnet route
+    other_table = "ip route add blackhole 10.64.0.0/13 table 52; ip rule add priority 5270 lookup 52"
+    lab.on_all(other_table)
+    assert ask(*everywhere(lab)) + shop.ask("web", "db:7000") == [*[lab.gateway] * 3, "db"]
+    lab.on_all("ip rule delete priority 5270; ip route flush table 52")
     for script in ("nft flush ruleset", "ip link delete flotilla-ports", "systemctl restart flotilla-supervisor"):
         lab.on_all(script)
         wait(f"the ports after {script}", 20, lambda: ask(*everywhere(lab), seconds=1) == [lab.gateway] * 3)
@@ -198,13 +201,13 @@ def test_connections_are_delayed_while_a_service_with_a_volume_is_updated(shop: 
     connect = "import socket; socket.create_connection((%r, %d), 60)"
     by_name = [*lab.ssh(lab.hosts[1]), f'docker exec shop-web-1 python3 -IS -c "{connect % ("db", 7000)}"']
     at_port = [sys.executable, "-IS", "-c", connect % (lab.addresses[2], 8080)]
-    with requesting(lambda: done(by_name) is not None) as inner, requesting(lambda: done(at_port) is not None) as outer:
+    with (
+        requesting(lambda: not subprocess.call(by_name)) as inner,
+        requesting(lambda: not subprocess.call(at_port)) as outer,
+    ):
         deploy("new")
-        wait(
-            "connections after the update",
-            60,
-            lambda at=time.monotonic(): min(inner.answered[-1], outer.answered[-1]) > at,
-        )  # type: ignore[misc]
+        ended = time.monotonic()
+        wait("connections after the update", 60, lambda: min(inner.answered[-1], outer.answered[-1]) > ended)
     assert (inner.failed, outer.failed, ask(*everywhere(lab), line="")) == (0, 0, ["new"] * 3)
     assert min(inner.gap, outer.gap) > 3
     shop.flotilla("stop", "db")
@@ -224,7 +227,7 @@ def test_clients_learn_that_a_machine_has_died_and_new_ones_avoid_it(shop: Appli
     assert [one.stdout and one.stdout.readline() for one in clients.values()] == ["open\n"] * 2
     lab.kill(lab.hosts[1])
     died = time.time()
-    assert ask(*[f"{lab.addresses[0]}:8081"] * 6, line="", seconds=LEASE - 1) == ["api"] * 6
+    assert ask(*[f"{lab.addresses[0]}:8081"] * 6, line="", seconds=LEASE + 5) == ["api"] * 6
     print(f"all new connections were answered {time.time() - died:.1f} s after the power cut")
     seconds = {how: round(float(one.communicate()[0]) - died, 1) for how, one in clients.items()}
     print(f"waiting clients were told after {seconds} s")

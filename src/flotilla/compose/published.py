@@ -41,7 +41,7 @@ class Sites:
     settings: Description
 
     def targets(self, path: str, ports: t.Sequence[int], report: Report) -> set[int]:
-        """Return the ports that the entries lead to. One without ``target`` gets the service's only port."""
+        """Return the TCP ports that the entries lead to. One without ``target`` gets the service's only port."""
         if not self.entries:
             report.refuse(path, f"{' and '.join(self.settings)} has no effect without listen: add that, or remove it")
         if any(isinstance(entry, dict) and "service" in entry for entry in self.entries):
@@ -58,7 +58,7 @@ class Sites:
                 hint = "give each entry the container's port, as in {host: shop.example, target: 8080}"
                 report.refuse(f"{path}.listen", f"an entry has no valid target, and {has}: {hint}")
                 self.entries.remove(entry)
-        return {entry["target"] for entry in self.entries if not entry.get("redirect")}
+        return {entry["target"] for entry in self.entries if not entry.get("redirect") and entry.get("mode") != "udp"}
 
 
 def take_sites(ours: Description) -> Sites | None:
@@ -110,18 +110,12 @@ def proxies(
     found, served = list[Description](), dict[str, set[int]]()
     for name, own in sites.items():
         if own:
-            draft = drafts[name]
-            listen = [
-                entry
-                if entry.get("redirect")
-                else {**entry, "service": title(draft["name"], draft["announce"], target)}
-                for entry in own.entries
-                for target in [entry.pop("target", 0)]
-            ]
+            listen = [_name_target(entry, drafts[name]) for entry in own.entries]
             found = _with_sites(
                 found, {"name": project.named(f"{name}-sites"), "listen": listen, **own.settings}, report
             )
-            ports = (str(entry.get("port") or (443 if entry.get("tls") else 80)) for entry in listen)
+            of_tcp = (entry for entry in listen if entry.get("mode") != "udp")
+            ports = (str(entry.get("port") or (443 if entry.get("tls") else 80)) for entry in of_tcp)
             served[name] = {int(port) for port in ports if port.isdecimal()} | {80 for one in listen if one.get("tls")}
     by_sites = {port: f"by listen of service {name}" for name, ports in served.items() for port in ports}
     for name, draft in drafts.items():
@@ -149,10 +143,12 @@ def join_ranges(entries: t.Sequence[Description]) -> list[Description]:
 
 def _name_target(entry: Description, draft: Description) -> Description:
     """Return an entry with its service, which stands for the target too if that is announced."""
-    if entry["mode"] != "tcp" or entry["target"] not in draft["announce"]:
-        return {"service": draft["name"], **entry}
     rest = {key: value for key, value in entry.items() if key != "target"}
-    return {"service": title(draft["name"], draft["announce"], entry["target"]), **rest}
+    if entry.get("redirect"):
+        return rest
+    if entry.get("mode") == "udp" or entry["target"] not in draft["announce"]:
+        return {**entry, "service": draft["name"]}
+    return {**rest, "service": title(draft["name"], draft["announce"], entry["target"])}
 
 
 def _listen(

@@ -239,7 +239,7 @@ class Supervisor:
             await asyncio.sleep(1.0 if path.exists() else 2.0)
             if path.exists():
                 view = self.view()
-                failures = 0 if await proxy.is_serving() else failures + 1
+                failures = 0 if await self._proxy.is_serving() else failures + 1
                 # if the others are cut off too, no machine would have the address
                 is_alone = NETWORK in self._vitals.faults and bool(view.present - view.cut_off - {self._machine})
                 if path.read_text("ascii") != (text := f"{int(failures > 1 or is_alone)}\n"):

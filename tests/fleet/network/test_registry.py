@@ -19,7 +19,7 @@ from support.wait import wait_async
 from flotilla import etcd as e
 from flotilla.common.config import Config
 from flotilla.common.network import ApplicationNetwork, Endpoints, NetworkService, Peer
-from flotilla.fleetd.cluster.model import encode_record
+from flotilla.fleetd.cluster.model import Machine, encode_machine, encode_record
 from flotilla.supervisor.network import rules
 from flotilla.supervisor.network.registry import Registry, free_subnet
 from flotilla.supervisor.network.view import View
@@ -135,6 +135,14 @@ async def test_endpoints_that_somebody_has_changed_are_written_again(machines: M
     stored = await registry.etcd().get(registry.keys.endpoints("a"))
     assert stored
     assert stored.value.decode() == encode_record(own)
+
+
+async def test_only_containers_of_a_machines_present_boot_count(machines: Machines) -> None:
+    registry = await machines.start()
+    await put(registry, {**SHOP, "endpoints/b": Endpoints((API,), "first")})
+    for boot, expected in (("first", [API]), ("second", [])):
+        await put(registry, {"presence/b": encode_machine(Machine("b", boot_id=boot))})
+        assert registry.complete(OWN).containers("api") == expected
 
 
 def third(**changes: Any) -> dict[str, Peer]:

@@ -18,8 +18,10 @@ from flotilla.common.network import (
     ApplicationNetwork,
     Endpoint,
     NetworkService,
+    Route,
 )
 from flotilla.supervisor.network import names
+from flotilla.supervisor.network.silence import list_watched
 
 SECOND = replica("api", "10.68.2.2", number=2)
 
@@ -92,3 +94,29 @@ def test_during_an_update_a_container_name_is_that_of_the_one_that_runs() -> Non
 def test_only_what_can_be_reached_has_a_name() -> None:
     assert [names.name_of(view(), API, one) for one in ("10.67.1.2", DB.address)] == ["db", "db-1"]
     assert [names.name_of(view(), WEB, one) for one in ("10.67.1.2", DB.address)] == ["", ""]
+
+
+def test_a_machine_that_is_absent_and_silent_has_no_containers_and_one_that_is_only_silent_comes_last() -> None:
+    silent = frozenset("b")
+    assert view(API, silent=silent).targets("api") == [API]
+    assert view(API, SECOND, silent=silent).targets("api") == [SECOND]
+    assert view(API, silent=silent, present=frozenset("ac")).containers("api") == []
+
+
+def test_only_machines_whose_silence_would_matter_are_watched() -> None:
+    route = Route("ports", 80, "api", "api", 80, mode="tcp", is_forwarded=True)
+    published = {"shop": replace(APPLICATIONS["shop"], routes=(route,))}
+    assert list_watched(view(API, SECOND)) == list_watched(view(API, applications=published)) == set()
+    assert list_watched(view(API, SECOND, applications=published)) == {"b", "c"}
+    assert list_watched(view(WEB, API, present=frozenset())) == {"b"}
+
+
+def test_the_names_of_a_service_resolve_to_the_addresses_that_it_calls_from() -> None:
+    def resolve(name: str, *replicas: Endpoint, **changes: bool) -> list[str] | None:
+        web, api, db = APPLICATIONS["shop"].services
+        shop = ApplicationNetwork((web, replace(api, **changes), db))
+        return names.addresses(view(WEB, *replicas, applications={"shop": shop}), WEB, name)
+
+    assert resolve("api", API, is_single=True) == resolve("api-1", API, is_single=True) == ["10.67.1.1"]
+    assert resolve("api", API, SECOND, dnsrr=True) == [API.address, SECOND.address]
+    assert resolve("api-1", API, SECOND) == [API.address]

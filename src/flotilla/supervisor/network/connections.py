@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from ...common.network import Route
 from . import rules
-from .system import CommandError, run, succeeds
+from .system import CommandError, run
 from .view import View
 
 _DIRECTION = r"src=(\S+) dst=(\S+) sport=(\d+) dport=(\d+)"
@@ -54,6 +54,15 @@ async def _call(*words: str) -> list[Connection]:
     with suppress(CommandError):  # it fails when there is none
         return parse_connections(await run("conntrack", "--family", "ipv4", *words))
     return []
+
+
+async def _find_connected(addresses: Set[str]) -> Set[str]:
+    """Return those of these addresses that may have connections. Raises OSError."""
+    if addresses:
+        with suppress(CommandError):
+            listed = await run("conntrack", "--family", "ipv4", "-L")  # too long to parse on a busy machine
+            return {address for address in addresses if f"src={address} " in listed}
+    return addresses
 
 
 def list_survivors(ended: Iterable[Connection], gone: Set[str], view: View) -> Iterator[tuple[Place, Place]]:
@@ -132,16 +141,13 @@ class Connections:
         others end with the container at either end.
         """
         left, gone = self._note(view)
-        if not (left or gone):
-            return
-        listed, ended = await _call("-L"), []
-        servers, clients = {one.server[0] for one in listed}, {one.client[0] for one in listed}
-        for address in sorted(left & servers):
+        connected, ended = await _find_connected(left | gone), []
+        for address in sorted(left & connected):
             for kind in (("-p", "udp"), ("-p", "tcp", "--state", "SYN_SENT")):
-                await succeeds("conntrack", "-D", *kind, "--reply-src", address, "--dst-nat")
-        for address in sorted(gone & servers):
-            # a service in its machine's network shares the address with other programs
-            ended += await _call("-D", "--reply-src", address, *(() if view.is_container(address) else ("--dst-nat",)))
-        for address in sorted(filter(view.is_container, gone & clients)):
-            ended += await _call("-D", "--orig-src", address)
+                await _call("-D", *kind, "--reply-src", address, "--dst-nat")
+        for address in sorted(gone & connected):
+            if view.is_container(address):
+                ended += [*await _call("-D", "--reply-src", address), *await _call("-D", "--orig-src", address)]
+            else:  # a service in its machine's network shares the address with other programs
+                ended += await _call("-D", "--reply-src", address, "--dst-nat")
         _provoke_resets(list_survivors(ended, gone, view))

@@ -31,7 +31,7 @@ _CLIENTS_TABLE = MARK - 1
 # With one source port, each machine costs one record of conntrack, and not each connection another.
 _VXLAN = f"id 4712 dstport {PORTS_LINK_PORT} srcport {PORTS_LINK_PORT} {PORTS_LINK_PORT + 1} nolearning"
 # Neither end asks for the other's address, so both have the same. A datagram has been reassembled when it is copied.
-_ADMIT = "address 02:46:00:00:00:01 mtu 65535 arp off"
+_ADMIT = "address 02:46:00:00:00:01 mtu 65535"
 #: Packets come from any address, also from one of this machine, and not by the way that leads there.
 _SYSCTLS = {
     PORTS_LINK: {"rp_filter": 2, "accept_local": 1, "src_valid_mark": 1},
@@ -82,16 +82,14 @@ async def _set_rules(wanted: Mapping[RuleKey, str]) -> None:
 
 async def _make_links(own: Peer) -> None:
     names = {one["ifname"] for one in await _list("-brief", "link")}
-    lines = []
+    # Each gets its MAC address at once, as udev replaces a random one.
+    mac, lines = f"address {derive_mac(own)}", []
     if PORTS_LINK not in names:
         # It takes packets of full size, which the tunnel fragments. Only UDP has them, as TCP is told a smaller size.
-        lines.append(f"link add {PORTS_LINK} mtu 1500 type vxlan {_VXLAN}")
+        lines.append(f"link add {PORTS_LINK} {mac} mtu 1500 type vxlan {_VXLAN}")
     if ADMIT_OUT not in names:
-        lines.append(f"link add {ADMIT_OUT} type veth peer name {ADMIT_IN}")
-    lines += [
-        f"link set {PORTS_LINK} address {derive_mac(own)} up",
-        *(f"link set {one} {_ADMIT} up" for one in (ADMIT_OUT, ADMIT_IN)),
-    ]
+        lines.append(f"link add {ADMIT_OUT} {_ADMIT} type veth peer name {ADMIT_IN} {_ADMIT}")
+    lines += [f"link set {PORTS_LINK} {mac} up", *(f"link set {one} arp off up" for one in (ADMIT_OUT, ADMIT_IN))]
     # the loose check of source addresses passes nothing at an interface that has no address
     lines += [f"address replace {RELAY_ADDRESS}/32 dev {one} scope host" for one in _SYSCTLS]
     await _batch(lines)

@@ -93,14 +93,6 @@ async def _running_version() -> str:
     return next((line.partition(": ")[2] for line in lines if line.startswith("description: ")), "")
 
 
-async def is_serving() -> bool:
-    """Whether HAProxy answers within two seconds."""
-    with suppress(TimeoutError):
-        async with asyncio.timeout(2.0):
-            return bool(await _running_version())
-    return False
-
-
 class Proxy:
     """:ivar errors: for each application, why routes of it are not served"""
 
@@ -118,6 +110,15 @@ class Proxy:
         self._applied = None
         self._refused.clear()  # the reason may have passed
         self._free.clear()
+
+    async def is_serving(self) -> bool:
+        """Return whether HAProxy answers within two seconds, or all routes are of UDP and so need none."""
+        if self._udp.routes and not FILE.exists():
+            return True
+        with suppress(TimeoutError):
+            async with asyncio.timeout(2.0):
+                return bool(await _running_version())
+        return False
 
     def _refusal(self, application: str, route: Route) -> str:
         if route.protocol == "tcp" and (route.address, route.ports) not in self._free:

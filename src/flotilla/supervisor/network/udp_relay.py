@@ -143,6 +143,10 @@ class UdpRelay:
     def __init__(self) -> None:
         self._relays: dict[Route, _Relay] = {}
 
+    @property
+    def routes(self) -> list[Route]:
+        return list(self._relays)
+
     def serve(self, wanted: Mapping[Route, str]) -> dict[Route, str]:
         """Relay these routes, each to the address of its service; returns why for those whose port is taken."""
         for route in [route for route, one in self._relays.items() if wanted.get(route) != one.service_address]:
