@@ -1,7 +1,10 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Published ports, and the addresses from which services call, with real programs. The third machine has podman."""
+"""Published ports, and the addresses from which services call, with real programs.
+
+The three machines have the distribution's docker, docker of Debian's testing suite, and podman.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from support import peers
+from support import docker_engines, peers
 from support.commands import ROOT
 from support.lab import Lab
 from support.peers import PEER, Application, peer
@@ -35,6 +38,9 @@ LEASE, POLICY = 5, "/usr/sbin/policy-rc.d"
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
     with restore(folder, set_up_with_podman_on_the_third) as made:
+        docker_engines.install_docker(made, made.hosts[1], docker_engines.download_docker(folder / "docker"))
+        made.on(made.hosts[1], "systemctl restart containerd docker")
+        assert docker_engines.ask_engine(made, made.hosts[1])[0] >= 28
         peers.prepare(made)
         yield made
 
@@ -63,7 +69,7 @@ def everywhere(lab: Lab, port: int = 8080) -> list[str]:
     return [f"{address}:{port}" for address in lab.addresses]
 
 
-@pytest.mark.parametrize("number", [1, 3], ids=["docker", "podman"])
+@pytest.mark.parametrize("number", [1, 2, 3], ids=["docker", "docker-28", "podman"])
 def test_a_service_sees_its_client_at_every_machine(shop: Application, lab: Lab, number: int) -> None:
     install(lab, "keepalived")
     floating = free_address(lab)
@@ -78,7 +84,7 @@ def test_a_service_sees_its_client_at_every_machine(shop: Application, lab: Lab,
         seen = shop.ask("web", *everywhere(lab), kind=kind, LINE="who")
         assert seen == [RELAY_ADDRESS if one == number else lab.addresses[number - 1] for one in (1, 2, 3)]
     assert ask(*everywhere(lab, 8081), line="big") == ["1048577"] * 3
-    for host in (lab.hosts[0], lab.hosts[2]):
+    for host in lab.hosts:
         with beside(lambda command, host=host: lab.on(host, command)):  # type: ignore[misc]
             for kind in ("tcp", "udp"):
                 said = lab.on(
@@ -139,7 +145,7 @@ def test_zabbixs_agent_admits_its_server_by_name(shop: Application, lab: Lab, de
     script = f"printf '%s\\n' {settings} >/tmp/conf; exec zabbix_agentd --foreground --config /tmp/conf"
     agent = peer("", command=["sh", "-c", script], depends_on=["server"])
     services = {"agent": agent, "server": peer("server", deploy=deploy), "other": peer("other")}
-    for number in (1, 3):
+    for number in (1, 2, 3):
         on = {"agent": number} | ({} if deploy else {"server": 1})
         shop.deploy(services, on, ours={"agent": {"wait_for_ports": [10050]}})
         for replica in range(1, 3 if deploy else 2):
