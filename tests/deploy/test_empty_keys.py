@@ -24,7 +24,7 @@ from flotilla.spec.service import Service
 
 WEB = "services: {web: {image: x, expose: [80], volumes: ['data:/data']}}\nvolumes: {data: }\n"
 SERVICE = {"name": "web", "image": "x", "announce": [80], "volumes": ["data:/data"]}
-OF_ROUTES = ["allow", "basic_auth", "tls", "host", "path", "address"]
+OF_ROUTES = ["allow", "basic_auth", "tls", "host", "path", "address", "rate_limit"]
 OF_SERVICES = ["dump", "standby", "health", "networks", "schedule", "external_volumes"]
 OF_SECTIONS = ["constraints.machine_id", "constraints.metadata", "resources.memory"]
 #: As users write them: entries that are commented out, a variable that is not set.

@@ -139,3 +139,14 @@ def test_a_port_that_the_engine_chooses_is_a_way_around(files: Files, port: str,
     assert len(plan(ADMIN, web={**WEB, "arguments": ["-p", port]}).errors) == count
     ours = "x-flotilla: {web: {listen: [{host: a.example, target: 80, allow: [192.0.2.1]}]}}"
     assert len(files.read(f"services: {{web: {{image: x, ports: ['{port}']}}}}\n{ours}").errors) == count
+
+
+def test_no_stranger_reaches_a_service_that_believes_proxy_headers() -> None:
+    sending, direct = {"port": 25, "mode": "tcp", "send_proxy": True}, {"port": 26, "mode": "tcp"}
+    (error,) = plan(sending, direct).errors
+    assert "everybody can send it one by port 26 of proxy front" in error
+    (error,) = plan(sending, web={**WEB, "ports": ["8080:80"]}).errors
+    assert 'by "8080:80" in ports' in error
+    for more in ({"send_proxy": True}, {"address": "127.0.0.1"}):
+        assert plan(sending, {**direct, **more}).errors == []
+    assert plan({**sending, **GUARD}, {**direct, **GUARD}).errors == []

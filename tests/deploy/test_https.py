@@ -200,9 +200,12 @@ def test_headers_about_the_client_are_not_taken_from_it(backend: str) -> None:
 
 def test_a_trusted_proxy_in_front_keeps_its_headers() -> None:
     plan = planned(SHOP, {"service": "db", "port": 5432, "mode": "tcp"}, trusted_proxies=["192.0.2.0/24", "::1"])
-    assert any(
-        line.endswith(" -m reg unless { src 192.0.2.0/24 ::1 }") for line in sections(plan)["shop:front:web:http"]
-    )
+    lines = sections(plan)["shop:front:web:http"]
+    assert [line for line in lines if line.startswith("acl ")] == [
+        "acl trusted src 192.0.2.0/24",
+        "acl trusted src ::1",
+    ]
+    assert any(line.endswith(" -m reg unless trusted") for line in lines)
     assert not any("http" in line or "retry" in line for line in sections(plan)["shop:front:db:tcp"])
     (problem,) = planned(SHOP, trusted_proxies=["cdn.example"]).errors
     assert 'trusted_proxies holds "cdn.example"' in problem

@@ -18,6 +18,7 @@ from flotilla.plan.render import files, units
 from flotilla.plan.render import proxy as render
 from flotilla.spec.deployment import Deployment, read_descriptions
 from flotilla.spec.proxy import Proxy
+from flotilla.supervisor.network.checks import is_route
 
 SITE = {"service": "web", "host": "shop.example"}
 ADMIN = {"path": "/admin", "allow": ["192.0.2.1"]}
@@ -50,6 +51,15 @@ def proxy(*listen: dict[str, Any], **more: Any) -> Proxy:
         (proxy(acme={**ACME, "lego_url": "https://a.example/lego.tar.gz"}), "both lego_url and lego_sha256"),
         (proxy(acme={**ACME, "lego_url": "https://a/lego_v5.1.0_linux.tar.gz", "lego_sha256": "0" * 64}), "v4.35.2"),
         (proxy({**SITE, "allow": ["fe80::1%eth0"]}), 'allow "fe80::1%eth0"'),
+        (proxy({**SITE, "rate_limit": 10}), 'rate_limit "10"'),
+        (proxy({**SITE, "rate_limit": "0/s"}), 'rate_limit "0/s"'),
+        (proxy({**SITE, "accept_proxy": ["balancer"]}), 'accept_proxy "balancer"'),
+        (proxy({**SITE, "accept_proxy": ["::/0"]}), "everybody could claim any address"),
+        (proxy({**SITE, "shared_with": ["a b"]}), 'shared_with "a b"'),
+        (proxy({"service": "web", "shared_with": ["blog"]}), "shared_with without host"),
+        (proxy({"service": "db", "mode": "tcp", "sticky": True}), "sticky with mode tcp"),
+        (proxy({"service": "db", "mode": "tcp", "backend_tls": True}), "backend_tls with mode tcp"),
+        (proxy({"redirect": "https://a.example", "send_proxy": True}), "send_proxy with redirect"),
         (proxy(floating={}), "floating is empty"),
         (proxy(floating={"address": "192.0.2.1/24"}), "without a prefix"),
         (proxy(floating={"command": "true", "environment": {"A=hidden": None}}), "environment holds a"),
@@ -59,6 +69,33 @@ def test_bad_input_is_refused(given: Proxy, words: str) -> None:
     (error,) = render.errors_of(given, 0)
     assert words in error
     assert "hidden" not in error
+
+
+@pytest.mark.parametrize(
+    ("cheap", "costly"),
+    [
+        ("$2y$05$", "$2y$31$"),
+        ("$2b$10$", "$2b$11$"),
+        ("$6$", "$6$rounds=999999999$"),
+        ("$5$rounds=10000$", "$5$rounds=10001$"),
+        ("$6$rounds=5000$", "$6$rounds=0500000$"),
+        ("$y$j9T$", "$y$jFT$"),
+        ("$y$j75$", "$y$j9T/.$"),
+    ],
+)
+def test_the_cost_of_a_password_is_bounded(cheap: str, costly: str) -> None:
+    good, bad = (proxy({**SITE, "basic_auth": {"ada": f"{one}{'x' * 53}"}}) for one in (cheap, costly))
+    assert render.errors_of(good, 0) == []
+    (error,) = render.errors_of(bad, 0)
+    assert "cost would delay" in error
+    assert [is_route(*render.routes(one, ())) for one in (good, bad)] == [True, False]
+
+
+def test_a_rate_limit_covers_the_whole_release() -> None:
+    free, limited = (
+        ApplicationNetwork(routes=tuple(render.routes(proxy(one), ()))) for one in (SITE, {**SITE, "rate_limit": "1/s"})
+    )
+    assert transition.while_coming(free, limited) == transition.while_coming(limited, free) == limited
 
 
 def test_secrets_are_in_files_alone() -> None:

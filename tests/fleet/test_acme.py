@@ -6,6 +6,8 @@
 from __future__ import annotations
 
 import datetime
+import http.client
+import os
 import socket
 import sys
 import time
@@ -22,6 +24,7 @@ from flotilla.client.session import Session
 from flotilla.common.limits import Certificate
 from flotilla.node import acme
 from flotilla.node.acme import challenge_error, refusal, renewal
+from flotilla.node.acme_responder import CHALLENGES, answer_challenges
 
 NOW = datetime.datetime.now(datetime.UTC)
 DAY = datetime.timedelta(days=1)
@@ -140,3 +143,23 @@ def test_what_a_host_answers(sent: bytes, answer: str | None, monkeypatch: pytes
         monkeypatch.setattr(socket, "create_connection", lambda *_: near)
         assert acme._answer("192.0.2.1", "shop.example", "/word") == answer
         assert far.recv(100).startswith(b"GET /word HTTP/1.1\r\nHost: shop.example\r\n")
+
+
+def test_the_responder_serves_tokens_alone_at_one_address_and_not_as_root(tmp_path: Path) -> None:
+    def ask(path: str, address: str = "127.0.0.2") -> tuple[int, bytes]:
+        connection = http.client.HTTPConnection(address, port, timeout=30)
+        connection.request("GET", f"/{CHALLENGES}/{path}")
+        with connection.getresponse() as answer:
+            return answer.status, answer.read()
+
+    (tmp_path / "account").write_text("key")
+    with answer_challenges("127.0.0.2", folder := tmp_path / "answers") as port:
+        for name, mode in (("to-ken_1", 0o644), ("closed", 0o000)):  # root reads a file whatever its mode is
+            (folder / name).write_text("answer")
+            os.chmod(folder / name, mode)
+        assert ask("to-ken_1") == (200, b"answer")
+        assert {*map(ask, ("closed", "", "missing", "../account", "%2e%2e/account"))} == {(404, b"")}
+        with pytest.raises(ConnectionRefusedError):
+            ask("to-ken_1", "127.0.0.1")
+    with pytest.raises(ConnectionRefusedError):
+        ask("to-ken_1")

@@ -171,6 +171,11 @@ class RouteOptions:
     basic_auth: Mapping[str, str] = field(default_factory=dict, hash=False)
     maintenance: str = ""
     access_log: bool = False
+    sticky: bool = False
+    rate_limit: str = ""
+    backend_tls: bool = False
+    send_proxy: bool = False
+    accept_proxy: tuple[str, ...] = ()
 
     @property
     def guards(self) -> bool:
@@ -202,6 +207,7 @@ class Route:
     :ivar mode: http, tcp or udp
     :ivar count: how many consecutive ports it has, from ``port`` and ``target`` on
     :ivar is_forwarded: whether the kernel forwards it, with the client's address; the proxy serves all other routes
+    :ivar shared_with: the other applications that may have routes for ``host``
     """
 
     proxy: str
@@ -221,6 +227,7 @@ class Route:
     options: RouteOptions = NO_OPTIONS
     count: int = 1
     is_forwarded: bool = False
+    shared_with: tuple[str, ...] = ()
 
     @property
     def key(self) -> tuple[str, int, str, str, str]:

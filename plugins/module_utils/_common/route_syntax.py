@@ -15,6 +15,18 @@ URL = re.compile(rf"https?://([*][.])?[\w.-]+(:\d+)?({_SEGMENT})*", re.ASCII)
 USER = re.compile(r"\w[\w.@-]*", re.ASCII)
 #: Of crypt(3): SHA-256, SHA-512, bcrypt and yescrypt.
 PASSWORD_HASH = re.compile(r"[$](5|6|2[aby]|y)[$][\w./=$]{40,200}", re.ASCII)
+#: bcrypt up to the cost 10, SHA-2 up to 10000 rounds, and yescrypt up to its default: each takes up to about 0.1 s.
+#: HAProxy computes the hash for each request, while the requests of all applications wait.
+CHEAP_HASH = re.compile(
+    r"[$]2[aby][$](0[4-9]|10)[$]|[$][56][$](rounds=([1-9][0-9]{3}|10000)[$]|(?!rounds=))|[$]y[$]j[7-9][5T][$]"
+)
+_RATE = re.compile(r"([1-9][0-9]{0,5})/([smh])")
+_SECONDS = {"s": 1, "m": 60, "h": 3600}
+
+
+def parse_rate(text: str) -> tuple[int, int] | None:
+    """Return the number and the seconds of a rate such as "600/m"; None if it is none."""
+    return (int(match[1]), _SECONDS[match[2]]) if (match := _RATE.fullmatch(text)) else None
 
 
 def is_network(text: str) -> bool:

@@ -493,10 +493,43 @@ argument_specs:
               Whether C(flotilla logs) has a line for each request.
             type: bool
             default: false
+          sticky:
+            description: >-
+              Whether a cookie keeps each client with one replica.
+            type: bool
+            default: false
+          rate_limit:
+            description: >-
+              How many requests one client may make at one machine in a second, minute or hour, such as V(10/s),
+              V(600/m) or V(50/h). Further ones get the status 429. With C(mode) V(tcp) connections are counted.
+            type: str
+          backend_tls:
+            description: >-
+              Whether the service speaks HTTPS. Its certificate is not verified.
+            type: bool
+            default: false
+          send_proxy:
+            description: >-
+              Whether each connection to the service begins with the client's address, by version 2 of the PROXY
+              protocol.
+            type: bool
+            default: false
+          accept_proxy:
+            description: >-
+              Addresses and networks of load balancers whose connections to this port begin with a header of the PROXY
+              protocol. Nobody else may send one.
+            type: list
+            elements: str
+          shared_with:
+            description: >-
+              Other applications that may have paths or ports of C(host).
+            type: list
+            elements: str
           tls:
             description: >-
               Serves the host with HTTPS, and redirects its requests on port 80. V(true) obtains and renews the
-              certificate (C(acme)); C({certificate, key}) is one of your own, as PEM strings, chain included.
+              certificate (C(acme)); C({certificate, key}) is one of your own, as PEM strings, chain included. V(shared)
+              is for a host of another application, which has its certificate.
             type: raw
           port:
             description: >-

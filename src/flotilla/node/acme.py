@@ -20,11 +20,9 @@ import shutil
 import socket
 import subprocess
 import sys
-import threading
 import time
 from collections.abc import Iterator, Mapping
 from functools import partial
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from ..client.errors import CtlError, UsageError
@@ -36,9 +34,9 @@ from ..common.limits import Certificate
 from ..common.network import certificate_file
 from ..common.sd_notify import notify
 from . import lego
+from .acme_responder import CHALLENGES, answer_challenges
 from .programs import mesh_address, warn, without_secrets
 
-CHALLENGES = ".well-known/acme-challenge"
 REACHED = 30.0  # seconds in which all proxies have heard where this answers
 LOOK = 3600.0  # seconds between two tries, and that are slept at most, as the clock may be set meanwhile
 COMMAND_TIMEOUT = 300.0
@@ -118,15 +116,6 @@ def _answer(address: str, host: str, path: str) -> str | None:
         connection.close()
 
 
-class _Handler(SimpleHTTPRequestHandler):
-    def log_message(self, format: str, *args: object) -> None:
-        """Log nothing, as the proxies check this server all the time."""
-
-
-class _Server(ThreadingHTTPServer):
-    address_family = socket.AF_INET6 if socket.has_dualstack_ipv6() else socket.AF_INET
-
-
 class Issuer:
     """Obtains certificates with lego, whose account and answers are in ``directory``."""
 
@@ -138,18 +127,15 @@ class Issuer:
         self._answers = directory / "www" / CHALLENGES
 
     @contextlib.contextmanager
-    def _announced(self) -> Iterator[None]:
-        """Answer the authority, and have the proxies know where."""
-        self._answers.mkdir(parents=True, exist_ok=True)
-        with _Server(("", 0), partial(_Handler, directory=str(self._directory / "www"))) as server:
-            threading.Thread(target=server.serve_forever, daemon=True).start()
-            place = {"port": str(server.server_port), **({"address": own} if (own := mesh_address()) else {})}
-            stream = self._session.client.announce(service=self._service, unit=f"{self._service}.service", **place)
+    def _announced(self, address: str) -> Iterator[None]:
+        """Answer the authority at this machine's address in the cluster's network, and have the proxies know that."""
+        with answer_challenges(address, self._answers) as port:
+            unit = f"{self._service}.service"
+            stream = self._session.client.announce(service=self._service, unit=unit, address=address, port=str(port))
             try:
                 yield
             finally:
                 stream.close()
-                server.shutdown()
 
     def _check(self, host: str) -> str:
         """Why the authority would not find the answer, as it allows few failed tries."""
@@ -170,7 +156,10 @@ class Issuer:
             return {}
         if self._session.options.text("dns"):
             return {host: self._obtain(host) for host in hosts}
-        with self._announced():
+        if not (address := mesh_address()):
+            problem = "this machine is not in the cluster's network: see 'journalctl -u flotilla-supervisor'"
+            return {host: Certificate(host, problem=f"no certificate for {host}: {problem}") for host in hosts}
+        with self._announced(address):
             problems = {host: self._check(host) for host in hosts}
             return {
                 host: Certificate(host, problem=problem) if problem else self._obtain(host)

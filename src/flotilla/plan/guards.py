@@ -6,13 +6,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from ipaddress import ip_address, ip_network
+from ipaddress import ip_address
 
 from ..common.network import Route, RouteOptions, title
 from ..common.releases import ClusterState
 from ..spec.deployment import Deployment
 from ..spec.service import Service
 from .render import proxy
+from .sharing import is_within
 
 _EVERYBODY = 'allow: [0.0.0.0/0, "::/0"]'
 
@@ -39,14 +40,9 @@ def _takes_over(other: Route, entry: Route, path: str) -> bool:
     return is_beside and fits and other.precedence < entry.precedence
 
 
-def _is_within(network: str, other: str) -> bool:
-    inner, outer = ip_network(network, strict=False), ip_network(other, strict=False)
-    return inner.network_address in outer and inner.broadcast_address in outer
-
-
 def _admits_more(entry: RouteOptions, guard: RouteOptions) -> bool:
     """Return whether an entry admits an address or a user that a guard turns away."""
-    fits = bool(entry.allow) and all(any(_is_within(one, other) for other in guard.allow) for one in entry.allow)
+    fits = bool(entry.allow) and all(any(is_within(one, other) for other in guard.allow) for one in entry.allow)
     is_known = bool(entry.basic_auth) and entry.basic_auth.keys() <= guard.basic_auth.keys()
     return bool((guard.allow and not fits) or (guard.basic_auth and not is_known))
 
@@ -98,28 +94,44 @@ def _open_ports(service: Service) -> Iterator[tuple[str, range]]:
             yield str(port), range(port.target, port.target + port.count)
 
 
-def _published_errors(deployment: Deployment, guarded: Route) -> Iterator[str]:
-    """Yield an error for each port at which a guarded service's containers are published past the proxy."""
+def _list_published(deployment: Deployment, route: Route) -> Iterator[tuple[str, str]]:
+    """Yield service and entry of each port at which a route's containers are published past the proxy."""
     for service in deployment.services:
-        behind = [one for one in service.announce if title(service.name, service.announce, one) == guarded.announced]
-        behind += guarded.targets if guarded.service == service.name and guarded.protocol == "tcp" else ()
-        for text, ports in _open_ports(service):
-            if any(one in ports for one in behind):
-                yield (
-                    f"service {service.name} is guarded for {_describe(guarded)}, and open to everybody by"
-                    f' "{text}" in ports: remove that, or publish it at 127.0.0.1'
-                )
+        behind = [one for one in service.announce if title(service.name, service.announce, one) == route.announced]
+        behind += route.targets if route.service == service.name and route.protocol == "tcp" else ()
+        yield from ((service.name, text) for text, ports in _open_ports(service) if any(one in ports for one in behind))
+
+
+def _find_forgeries(deployment: Deployment, own: Sequence[Route], routes: Sequence[Route]) -> Iterator[str]:
+    """Yield an error for each way by which a stranger's own PROXY header reaches a service that believes it."""
+    for sending in (route for route in routes if route.options.send_proxy):
+        ways = [f'"{text}" in ports' for _service, text in _list_published(deployment, sending)]
+        ways += [
+            f"port {entry.port} of proxy {entry.proxy}"
+            for entry in routes
+            if (entry.announced, entry.mode) == (sending.announced, "tcp") and (entry in own or sending in own)
+            if not (entry.options.send_proxy or entry.options.allow or _is_local(entry))
+        ]
+        for way in ways:
+            yield (
+                f"service {sending.announced} believes PROXY headers (send_proxy), and everybody can send it one by"
+                f" {way}: remove that, or make it an entry of listen with send_proxy"
+            )
 
 
 def bypass_errors(deployment: Deployment, state: ClusterState) -> list[str]:
     """Return an error for each way around a guard in which a valid deployment has a part."""
     own = [route for one in deployment.proxies for route in proxy.routes(one, deployment.services)]
     routes = [*own, *(route for network in state.other_networks.values() for route in network.routes)]
-    errors: list[str] = []
+    errors = list(_find_forgeries(deployment, own, routes))
     for guarded in (route for route in routes if route.announced and route.options.guards):
         if guarded.options.admits_everybody:
             continue
-        errors += _published_errors(deployment, guarded)
+        errors += [
+            f"service {service} is guarded for {_describe(guarded)}, and open to everybody by"
+            f' "{text}" in ports: remove that, or publish it at 127.0.0.1'
+            for service, text in _list_published(deployment, guarded)
+        ]
         errors += [
             f"proxy {guarded.proxy} guards {guarded.announced} for {_describe(guarded)}, and proxy {entry.proxy} leaves"
             f" it open{' to more clients' * entry.options.guards} for {_describe(entry)}: give it the same guard there,"

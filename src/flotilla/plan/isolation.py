@@ -209,7 +209,8 @@ class _Isolation:
             if any(one.tls for one in entries) and not proxy.acme.email:
                 self.errors.append(f"{host} needs a certificate of its own: add acme with email beside listen")
             listen = [
-                replace(one, host=host, tls=bool(one.tls), port=one.port if one.host else HTTP) for one in entries
+                replace(one, host=host, tls=bool(one.tls), port=one.port if one.host else HTTP, shared_with=())
+                for one in entries
             ]
             return [replace(proxy, name=self._rename(proxy.name), listen=listen, floating=None)]
         public = {
@@ -217,7 +218,10 @@ class _Isolation:
         }
         if len(public) != 1:
             self.errors.append(f"it is not known which service {host} leads to: give that one listen, with a host")
-        listen = [Listen(service=one.service, target=one.target, host=host, allow=one.allow) for one in public.values()]
+        listen = [
+            Listen(service=one.service, target=one.target, host=host, allow=one.allow, send_proxy=one.send_proxy)
+            for one in public.values()
+        ]
         return [Proxy(name=self._rename("sites"), listen=listen)]
 
 

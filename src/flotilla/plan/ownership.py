@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from ..common.network import NO_NETWORK, ApplicationNetwork, Route
 from ..common.releases import ClusterState, Release, ReleaseUnit, StoredUnit, certificates_group
 from ..common.unit.name import expand
-from . import ports
+from . import ports, sharing
 from .errors import Conflict
 
 #: The releases of other applications that have not ended, by application.
@@ -90,13 +90,16 @@ def _list_new_volumes(release: Release, state: ClusterState) -> dict[str, str]:
     return {name: service for name, service in _list_mounted(release.units).items() if name in new}
 
 
-def _compare(application: str, release: Release, new_volumes: Mapping[str, str], other: _Owned) -> Iterator[Conflict]:
-    shorter, longer = sorted((application, other.application), key=len)
+def _compare(
+    state: ClusterState, release: Release, new_volumes: Mapping[str, str], other: _Owned
+) -> Iterator[Conflict]:
+    shorter, longer = sorted((state.application.name, other.application), key=len)
     if longer == certificates_group(shorter):
         text = f"the applications {shorter} and {longer} would share their files: give this one another name"
         yield Conflict(text, "")
     yield from _find_name_conflicts(release, other)
     yield from ports.find_conflicts(release, other.application, other.units, other.routes)
+    yield from sharing.find_conflicts(release.network.routes, other.application, other.routes, state)
     for name in sorted(new_volumes.keys() & other.volumes):
         text = (
             f"service {new_volumes[name]} names the volume {name}, which belongs to the application"
@@ -108,10 +111,10 @@ def _compare(application: str, release: Release, new_volumes: Mapping[str, str],
 
 def find_conflicts(release: Release, state: ClusterState, pending: Pending) -> tuple[Conflict, ...]:
     """Return all that a release of the state's application wants, and others own."""
-    name, volumes = state.application.name, _list_new_volumes(release, state)
-    found = {one: one for other in _list_stored(state) for one in _compare(name, release, volumes, other)}
+    volumes = _list_new_volumes(release, state)
+    found = {one: one for other in _list_stored(state) for one in _compare(state, release, volumes, other)}
     for other in _list_pending(pending):
         why = f"; {other.application} keeps it at least until its release has ended, which 'flotilla ls' shows"
-        for one in _compare(name, release, volumes, other):
+        for one in _compare(state, release, volumes, other):
             found.setdefault(one, replace(one, text=one.text + why))
     return tuple(found.values())

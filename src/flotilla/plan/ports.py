@@ -89,7 +89,8 @@ def _explain_clash(one: PortUser, other: PortUser) -> str:
         return ""
     both = f"is wanted by {one.who} and by {other.who}"
     if not wanted.startswith("port"):
-        return f"{wanted} {both}: remove it from one of them"
+        redirects = all(user.route and user.route.redirect.startswith("https:") for user in (one, other))
+        return f"{wanted} {both}: remove it from one of them{', or give its paths there tls: shared' * redirects}"
     hint = "give one of them another port, or machines of its own (metadata)"
     hint = (
         f"give each a host name in listen, or {hint}" if one.route and other.route and one.route.mode != "udp" else hint

@@ -37,7 +37,7 @@ from ..spec.container import ContainerConfig, list_changes
 from ..spec.deployment import Deployment
 from ..spec.request import Policy
 from ..spec.service import Service
-from . import backups, guards, network, ordering, ports, project_files, standby, update_order
+from . import backups, guards, network, ordering, ports, project_files, sharing, standby, update_order
 from .claims import compute_claims
 from .data import find_metadata_errors, warn_of_separate_data
 from .errors import Conflict
@@ -327,6 +327,7 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
             *unresolved,
             *unreachable,
             *guards.bypass_errors(deployment, state),
+            *sharing.find_certificate_errors(deployment, state),
         ),
         warnings=(*volumes.warnings, *of_standby, *of_backup, *warn_of_separate_data(resolved.services), *warnings),
         volumes=tuple(volumes.records),

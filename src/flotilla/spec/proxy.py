@@ -16,6 +16,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from ..common import lego_version
 from ..common import route_syntax as syntax
+from ..common.releases import APPLICATION_NAME
 from .keys import key
 
 HTTP, HTTPS = 80, 443
@@ -23,7 +24,9 @@ LONGEST_TIMEOUT = 7 * 86400
 #: Ports that an application may publish. Each takes sockets on every machine.
 PORTS_MAX = 1024
 PAGE_MAX = 14_000  # HAProxy sends it from one buffer
-_OF_HTTP = ("path", "redirect", "basic_auth", "maintenance", "access_log")
+SHARED = "shared"  # as tls: with the certificate of the application that owns the host
+_OF_HTTP = ("path", "redirect", "basic_auth", "maintenance", "access_log", "sticky", "backend_tls")
+_OF_SERVICES = ("sticky", "backend_tls", "send_proxy")
 _VARIABLE = re.compile(r"[A-Za-z_]\w*", re.ASCII)
 _BY_TLS = -1  # in place of a port that was not given
 HOST = re.compile(r"(?=.{1,120}$)[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*")
@@ -72,9 +75,28 @@ class Listen:
     )
     maintenance: str = key("An HTML page that answers all requests, with the status 503.", default="")
     access_log: bool = key("Whether C(flotilla logs) has a line for each request.", default=False)
+    sticky: bool = key("Whether a cookie keeps each client with one replica.", default=False)
+    rate_limit: str = key(
+        "How many requests one client may make at one machine in a second, minute or hour, such as V(10/s), V(600/m)"
+        " or V(50/h). Further ones get the status 429. With C(mode) V(tcp) connections are counted.",
+        default="",
+        guard=True,
+    )
+    backend_tls: bool = key("Whether the service speaks HTTPS. Its certificate is not verified.", default=False)
+    send_proxy: bool = key(
+        "Whether each connection to the service begins with the client's address, by version 2 of the PROXY protocol.",
+        default=False,
+    )
+    accept_proxy: Sequence[str] = key(
+        "Addresses and networks of load balancers whose connections to this port begin with a header of the PROXY"
+        " protocol. Nobody else may send one.",
+        default=(),
+    )
+    shared_with: Sequence[str] = key("Other applications that may have paths or ports of C(host).", default=())
     tls: object = key(
         "Serves the host with HTTPS, and redirects its requests on port 80. V(true) obtains and renews the"
-        " certificate (C(acme)); C({certificate, key}) is one of your own, as PEM strings, chain included.",
+        " certificate (C(acme)); C({certificate, key}) is one of your own, as PEM strings, chain included."
+        " V(shared) is for a host of another application, which has its certificate.",
         default=None,
         secret=True,
         guard=True,
@@ -103,6 +125,11 @@ class Listen:
     def is_http(self) -> bool:
         """Whether the proxy reads its requests."""
         return self.mode not in ("tcp", "udp")
+
+    @property
+    def owns_tls(self) -> bool:
+        """Whether its own application has the host's certificate, and redirects its requests at port 80."""
+        return bool(self.tls) and self.tls != SHARED
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -182,7 +209,7 @@ def ports(proxy: Proxy) -> dict[tuple[str, int], list[Listen]]:
     entries: dict[tuple[str, int], list[Listen]] = {}
     for entry in (one for one in proxy.listen if one.mode != "udp"):
         entries.setdefault((entry.address, entry.port), []).append(entry)
-        if entry.tls:
+        if entry.owns_tls:
             entries.setdefault((entry.address, HTTP), [])
     return entries
 
@@ -203,7 +230,8 @@ def errors(proxy: Proxy, now: float) -> list[str]:
     for entry in proxy.listen:
         if entry.host or entry.tls:
             errors += _entry_errors(entry, now)
-        errors += [f"listen holds {error}" for error in (*_target_errors(entry), *_option_errors(entry))]
+        checks = (_target_errors, _option_errors, _find_client_errors, _find_sharing_errors)
+        errors += [f"listen holds {error}" for check in checks for error in check(entry)]
     for (_address, port), entries in ports(proxy).items():
         hosts = [entry.host + entry.path for entry in entries if entry.host or entry.path]
         errors += [
@@ -234,6 +262,8 @@ def _target_errors(entry: Listen) -> Iterator[str]:
     if not entry.is_http:
         for name in (name for name in _OF_HTTP if getattr(entry, name)):
             yield f"{name} with mode {entry.mode}, in which requests are not seen: leave mode out"
+    for name in (name for name in _OF_SERVICES if entry.redirect and getattr(entry, name)):
+        yield f"{name} with redirect, which reaches no service: remove one of them"
 
 
 def _option_errors(entry: Listen) -> Iterator[str]:
@@ -248,10 +278,30 @@ def _option_errors(entry: Listen) -> Iterator[str]:
         elif not isinstance(hashed, str) or not syntax.PASSWORD_HASH.fullmatch(hashed):
             hint = "give what 'openssl passwd -6' prints, in a compose file with each $ doubled"
             yield f"no hash of a password for {user} in basic_auth: {hint}"
+        elif not syntax.CHEAP_HASH.match(hashed):
+            hint = "give what 'openssl passwd -6' prints, or bcrypt with a cost of up to 10"
+            yield f"a hash for {user} in basic_auth whose cost would delay the requests of all applications: {hint}"
     if entry.maintenance and "<" not in entry.maintenance:
         yield 'maintenance without HTML: give the page itself, such as "<p>Back at ten</p>", or leave the key out'
     if (size := len(entry.maintenance.encode(errors="replace"))) > PAGE_MAX:
         yield f"a maintenance page of {size} bytes: make it at most {PAGE_MAX}"
+
+
+def _find_client_errors(entry: Listen) -> Iterator[str]:
+    if entry.rate_limit and not syntax.parse_rate(entry.rate_limit):
+        yield f'rate_limit "{entry.rate_limit}": give a rate such as 10/s, 600/m or 50/h, of 1 to 999999'
+    for text in entry.accept_proxy:
+        if not syntax.is_network(text):
+            yield f'accept_proxy "{text}": give the addresses of the load balancers, such as [192.0.2.10]'
+        elif not ipaddress.ip_network(text).prefixlen:
+            yield f'accept_proxy "{text}", by which everybody could claim any address: give those of the load balancers'
+
+
+def _find_sharing_errors(entry: Listen) -> Iterator[str]:
+    if entry.shared_with and not entry.host:
+        yield "shared_with without host: add that, or remove it"
+    for name in (name for name in entry.shared_with if not APPLICATION_NAME.fullmatch(name)):
+        yield f"shared_with \"{name}\": give names of applications, as 'flotilla ls' shows them"
 
 
 def _variable_errors(name: str, variables: Mapping[str, object]) -> Iterator[str]:
@@ -303,8 +353,8 @@ def _entry_errors(entry: Listen, now: float) -> list[str]:
         errors.append(f"listen holds host {host} with tls for port 80, which is for plain HTTP: leave port out")
     if isinstance(tls, Mapping):
         errors += [f"the certificate of host {host} {error}" for error in _certificate_errors(host, tls, now)]
-    elif not isinstance(tls, (bool, type(None))):
-        errors.append(f"tls of host {host} is neither true nor a certificate with its key")
+    elif not isinstance(tls, (bool, type(None))) and tls != SHARED:
+        errors.append(f"tls of host {host} is neither true nor a certificate with its key, nor {SHARED}")
     return errors
 
 

@@ -58,6 +58,8 @@ def test_applications_share_a_port_by_host_names() -> None:
                 {"redirect": "https://a if TRUE"},
                 {"trusted_proxies": ("} || {",)},
                 {"path": "/a b"},
+                {"options": RouteOptions(rate_limit="1/s }")},
+                {"options": RouteOptions(accept_proxy=("::1\nbind :22",))},
                 {"host": "a.*.example"},
             )
         ),

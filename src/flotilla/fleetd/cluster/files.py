@@ -96,6 +96,10 @@ class Cipher:
         what = f"{file.name}\0{file.mode}\0".encode() + file.content
         return replace(file, name=f"{file.name}@{hmac.new(self._keys()[0], what, 'sha256').hexdigest()[:16]}")
 
+    def derive_key(self, purpose: str) -> str:
+        """Return a key for another purpose, which is the same on all machines and tells nothing of this one."""
+        return hmac.new(self._keys()[0], f"\0{purpose}".encode(), "sha256").hexdigest()
+
     def seal(self, file: File) -> str:
         """What etcd gets. The name and mode are part of it: nobody can pass it off as another file."""
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # only who uses files pays for it

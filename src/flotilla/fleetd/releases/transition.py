@@ -24,7 +24,10 @@ def _meanwhile(new: Route, before: ApplicationNetwork) -> Route:
     earlier = old or next(moved, new)
     had, has = earlier.options if earlier.mode == new.mode else new.options, new.options
     allow, users, page = has.allow or had.allow, has.basic_auth or had.basic_auth, has.maintenance or had.maintenance
-    return replace(kept, options=replace(kept.options, allow=allow, basic_auth=users, maintenance=page))
+    rate = has.rate_limit or had.rate_limit
+    return replace(
+        kept, options=replace(kept.options, allow=allow, basic_auth=users, maintenance=page, rate_limit=rate)
+    )
 
 
 def while_coming(before: ApplicationNetwork, after: ApplicationNetwork) -> ApplicationNetwork:

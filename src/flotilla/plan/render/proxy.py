@@ -34,15 +34,25 @@ def _mode(entry: Listen) -> str:
     return "http" if entry.is_http else entry.mode
 
 
+def _normalize_networks(texts: t.Iterable[str]) -> tuple[str, ...]:
+    """Return networks with the length of their prefix, as HAProxy reads some masks otherwise."""
+    return tuple(str(ipaddress.ip_network(one)) for one in texts)
+
+
 def _options(entry: Listen) -> RouteOptions:
     return RouteOptions(
         entry.strip_path,
         entry.timeout,
         entry.mode == "grpc",
-        tuple(str(ipaddress.ip_network(one)) for one in entry.allow),  # HAProxy reads some masks otherwise
+        _normalize_networks(entry.allow),
         dict(entry.basic_auth),
         entry.maintenance,
         entry.access_log,
+        sticky=entry.sticky,
+        rate_limit=entry.rate_limit,
+        backend_tls=entry.backend_tls,
+        send_proxy=entry.send_proxy,
+        accept_proxy=_normalize_networks(entry.accept_proxy),
     )
 
 
@@ -70,13 +80,15 @@ def routes(proxy: Proxy, services: t.Sequence[Service]) -> list[Route]:
             route = replace(shared, address=address, port=port, host=entry.host, path=entry.path, mode=_mode(entry))
             route = replace(route, redirect=entry.redirect, options=_options(entry), count=entry.count)
             route = replace(route, announced=_name_port(entry, own), service=service, target=target)
+            route = replace(route, shared_with=tuple(entry.shared_with))
             found[route.key] = replace(
                 route, tls=any(one.tls for one in entries), is_forwarded=_can_be_forwarded(route, services)
             )
     # Who asks for a host that has HTTPS is sent there, but for the authority, and unless it is served at port 80, too.
-    for entry in (entry for entry in proxy.listen if entry.tls):
+    for entry in (entry for entry in proxy.listen if entry.owns_tls):
         url = f"https://{entry.host}" + ("" if entry.port == _https.HTTPS else f":{entry.port}")
         plain = replace(shared, address=entry.address, port=_https.HTTP, host=entry.host, redirect=url)
+        plain = replace(plain, options=RouteOptions(accept_proxy=_normalize_networks(entry.accept_proxy)))
         challenges = acme_of(proxy) if entry.host in _https.challenged(proxy) else ""
         found[plain.key] = replace(found.get(plain.key, plain), challenges=challenges)
     return list(found.values())
@@ -125,7 +137,7 @@ def _listen_errors(proxy: Proxy) -> list[str]:
         elif not 0 < entry.count <= 65536 - max(port, entry.target) or entry.target < 0:
             given = f"port {port} with target {entry.target} and count {entry.count}"
             errors.append(f"listen holds {given}: allowed are the ports 1 to 65535")
-    ports, is_secure = _https.ports(proxy), any(entry.tls for entry in proxy.listen)
+    ports, is_secure = _https.ports(proxy), any(entry.owns_tls for entry in proxy.listen)
     for (address, port), entries in ports.items():
         others = [entry for entry in entries if not (entry.host or entry.path)]
         if len(others) > 1 or (address and ("", port) in ports):

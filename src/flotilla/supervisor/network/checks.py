@@ -16,7 +16,7 @@ from functools import lru_cache
 from ipaddress import IPv4Network
 
 from ...common.network import SERVICE_NUMBERS, ApplicationNetwork, Endpoint, NetworkSettings, Peer, Route
-from ...common.route_syntax import PASSWORD_HASH, PATH, URL, USER, is_network
+from ...common.route_syntax import CHEAP_HASH, PASSWORD_HASH, PATH, URL, USER, is_network, parse_rate
 from ...spec.proxy import PORTS_MAX
 
 log = logging.getLogger(__name__)
@@ -93,6 +93,8 @@ def is_route(route: Route) -> bool:
         and (route.mode != "http" if route.is_forwarded else (route.protocol, route.count) == ("tcp", 1))
         and bool(not route.redirect or URL.fullmatch(route.redirect))
         and bool(not route.path or PATH.fullmatch(route.path))
-        and all(map(is_network, (*route.trusted_proxies, *options.allow)))
+        and all(map(is_network, (*route.trusted_proxies, *options.allow, *options.accept_proxy)))
+        and bool(not options.rate_limit or parse_rate(options.rate_limit))
         and all(USER.fullmatch(user) and PASSWORD_HASH.fullmatch(text) for user, text in options.basic_auth.items())
+        and all(map(CHEAP_HASH.match, options.basic_auth.values()))
     )

@@ -11,6 +11,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from ...common.network import NO_OPTIONS, RELAY_ADDRESS, Route, RouteOptions, access_log, has_metadata, title
+from ...spec.proxy import HTTP, HTTPS
+from . import route_rules
 from .checks import is_route
 from .view import View
 
@@ -46,13 +48,17 @@ _ONE_READING = (
     # after any other upgrade, such as h2c, a connection would carry requests that no rule sees
     "http-request del-header upgrade unless { req.fhdr_cnt(upgrade) eq 1 } { req.fhdr(upgrade) -i websocket }",
 )
+_CLAIMS_HTTPS = "{ req.hdr(x-forwarded-proto,-1) -i https }"
+#: Fits a request at port 80 that a trusted proxy has received by HTTPS.
+_WAS_HTTPS = "{ var(txn.was_https) -m found }"
+_HEALTHY = 'http-request return status 200 content-type text/plain string "the proxy is up"'
 #: Seconds for which a client or a service may be silent, and for which a stream of gRPC may.
 TIMEOUT, GRPC_TIMEOUT = 60, 86400
 # journald takes the priority and the identifier from the line. The query is left out, as it may hold a token.
 _ACCESS_LOG = (
     "no log",
     "log /run/systemd/journal/dev-log format raw local0 notice notice",
-    """log-format '<30>%[var(txn.log)]: %ci "%HM %[var(txn.host)]%HPO" %ST %B %Ta ms %si'""",
+    """log-format '<30>%[var(txn.log)]: %[var(txn.client)] "%HM %[var(txn.host)]%HPO" %ST %B %Ta ms %si'""",
 )
 _HEAD = (
     "global",
@@ -79,6 +85,9 @@ _HEAD = (
     "backend no-host",
     "mode http",
     'http-request return status 404 content-type text/plain string "no service has this host name"',
+    "backend health-check",
+    "mode http",
+    _HEALTHY,
 )
 
 Served = tuple[str, Route]
@@ -93,18 +102,20 @@ class Configuration:
     :ivar backends: the lines of each backend, by its name
     :ivar servers: ``ADDRESS:PORT`` of each backend's servers, which change without a reload
     :ivar pages: the text of each file that the lines name, by its path
-    :ivar grpc: the backends whose servers speak HTTP/2
+    :ivar protocols: the options by which each backend's servers are spoken to
+    :ivar sticky: the backends whose servers have cookies
     """
 
     lines: tuple[str, ...] = ()
     backends: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     servers: Mapping[str, frozenset[str]] = field(default_factory=dict)
     pages: Mapping[str, str] = field(default_factory=dict)
-    grpc: frozenset[str] = frozenset()
+    protocols: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    sticky: frozenset[str] = frozenset()
 
     def server_options(self, backend: str) -> str:
         """Return the options of each server of a backend."""
-        return f"{_CHECK} proto h2" if backend in self.grpc else _CHECK
+        return " ".join((_CHECK, *self.protocols[backend]))
 
     def text(self, version: str) -> str:
         """Return the file. A running HAProxy shows ``version`` as its description."""
@@ -207,10 +218,10 @@ def _guards(route: Route) -> Iterator[str]:
     yield from (f"acl allowed src {one}" for one in options.allow)
     if options.allow and is_http and route.trusted_proxies:
         yield from (f"acl forwarded req.hdr_ip(x-forwarded-for,-1) {one}" for one in options.allow)
-        trusted = f"{{ src {' '.join(route.trusted_proxies)} }}"
-        yield f"http-request deny unless !{trusted} allowed or {trusted} forwarded"
+        yield "http-request deny unless !trusted allowed or trusted forwarded"
     elif options.allow:
         yield f"{'http-request deny' if is_http else 'tcp-request content reject'} unless allowed"
+    yield from route_rules.limit_rate(route)  # before the password, so that it limits guesses too
     if options.basic_auth:
         yield f"http-request auth realm restricted unless {{ http_auth({_users(route)}) }}"
 
@@ -242,17 +253,18 @@ def _backend(application: str, route: Route, is_exact: bool) -> Iterator[str]:
     if route.options.access_log:
         yield f"http-request set-var(txn.log) str({access_log(application)})"
         yield "http-request set-log-level notice"
+    yield from route_rules.identify_client(route)
     yield from _guards(route)
     if route.mode != "http":
         return
     if is_exact:
         yield f"http-request deny deny_status 400 unless {{ path -m reg '^{route.path.replace('.', '[.]')}(/|$)' }}"
     yield from _answers(route)
-    unless = f" unless {{ src {' '.join(route.trusted_proxies)} }}" if route.trusted_proxies else ""
+    unless = " unless trusted" if route.trusted_proxies else ""
     yield f"http-request del-header {FORWARDING_HEADERS} -m reg{unless}"
     if route.options.strip_path:
         yield f"http-request set-header X-Forwarded-Prefix {route.path}"
-    yield "http-request set-header X-Forwarded-Proto https if { ssl_fc }"
+    yield "http-request set-header X-Forwarded-Proto https if { ssl_fc } !{ req.hdr(x-forwarded-proto) -m found }"
     yield "option forwardfor"
     # What may have been done once already is not sent again, nor what the program has failed at, or still works on.
     yield "http-request disable-l7-retry unless { method GET HEAD OPTIONS }"
@@ -302,25 +314,75 @@ def _paths(routes: Sequence[Route]) -> Iterator[str]:
         yield f"http-request replace-path '^/(/|%2[fF])+(.*)' '/\\2' if {asked}"
 
 
-def _frontend(served: Sequence[Served], has_ipv6: bool) -> Iterator[str]:
-    routes = [route for _application, route in served]
+def _admit_balancers(routes: Sequence[Route]) -> Iterator[str]:
+    """Yield the rules that read the PROXY headers of a port's load balancers, and define the ACL ``balancer``."""
+    senders = sorted({one for route in routes for one in route.options.accept_proxy})
+    yield from (f"acl sends_header src {one}" for one in senders)
+    if senders:
+        yield "tcp-request connection expect-proxy layer4 if sends_header"
+    if balancers := _list_balancers(routes):
+        yield from (f"acl balancer src {one}" for one in balancers)
+        yield f"{_HEALTHY} if balancer !{{ req.fhdr(host) -m found }}"  # a health check by HTTP/1.0
+
+
+def _list_balancers(routes: Sequence[Route]) -> list[str]:
+    http = (route for route in routes if route.mode == "http")
+    return sorted({one for route in http for one in (*route.trusted_proxies, *route.options.accept_proxy)})
+
+
+def _list_secure(first: Route, ports: Mapping[tuple[str, int], Sequence[Served]]) -> Sequence[Served]:
+    """Return the routes of port 443 if this is one of port 80, and a trusted proxy may have ended their TLS.
+
+    It takes all of them: without one that trusts nobody, another route would get its requests without its guard.
+    """
+    secure = ports.get((first.address, HTTPS), ()) if (first.port, first.mode) == (HTTP, "http") else ()
+    return secure if any(one.tls and one.host and one.trusted_proxies for _application, one in secure) else ()
+
+
+def _mark_https(routes: Sequence[Route], secure: Sequence[Route]) -> Iterator[str]:
+    """Yield the rules that find the requests for a host with ``tls`` which its trusted proxy has received by HTTPS."""
+    trusting = {(one.host, one.trusted_proxies): one for one in secure if one.host and one.trusted_proxies}
+    for route in trusting.values():
+        acl = f"trusted-{_digest(route.host, route.trusted_proxies)}"
+        yield from (f"acl {acl} src {one}" for one in route.trusted_proxies)
+        # a name has its own routes, and its own trust, also below a wildcard
+        names = sorted({one.host for one in routes if one.host != route.host and route.takes_host(one.host)})
+        yield from (f"acl {acl}-not {_HOST} -m str {name}" for name in names)
+        asked = f"{_for_host(route)}{f' !{acl}-not' * bool(names)}"
+        yield f"http-request set-var(txn.was_https) bool(1) if {asked} {acl} {_CLAIMS_HTTPS}"
+
+
+def _choose_backend(served: Sequence[Served], *conditions: str) -> Iterator[str]:
+    for application, route in sorted(served, key=lambda one: one[1].precedence):
+        if condition := " ".join(filter(None, (*conditions, _for_host(route), _for_path(route)))):
+            yield f"use_backend {_backend_name(application, route)} if {condition}"
+
+
+def _frontend(served: Sequence[Served], secure: Sequence[Served], has_ipv6: bool) -> Iterator[str]:
+    """Yield the frontend of a port's routes. ``secure`` are those of :func:`_list_secure`."""
+    routes, tls_routes = [route for _application, route in served], [route for _application, route in secure]
     first = routes[0]
     tls = f" ssl crt-list {certificate_list(first.address, first.port)} {TLS}" if first.tls else ""
     yield from (f"frontend port:{first.address}:{first.port}", f"mode {first.mode}")
     yield f"bind {_place(first.address, first.port)}{tls}"
     if has_ipv6 and not first.address:
         yield f"bind :::{first.port} v6only{tls}"
-    if (longest := max(map(_timeout, routes))) > TIMEOUT:
+    if (longest := max(map(_timeout, (*routes, *tls_routes)))) > TIMEOUT:
         yield f"timeout client {longest}s"
-    yield from _ACCESS_LOG if any(one.options.access_log for one in routes) else ()
+    yield from _ACCESS_LOG if any(one.options.access_log for one in (*routes, *tls_routes)) else ()
+    yield from _admit_balancers(routes)
     yield from _ONE_READING if first.mode == "http" else ()
-    yield from _paths(routes)
+    yield from _paths([*routes, *(one for one in tls_routes if one.path)])
+    yield from _mark_https(routes, tls_routes)
     for application, route in (one for one in served if one[1].challenges):
         yield f"use_backend {_backend_name(application, _challenges(route))} if {_for_host(route)} {CHALLENGES}"
-    for application, route in sorted(served, key=lambda one: one[1].precedence):
-        if route.host or route.path:
-            yield f"use_backend {_backend_name(application, route)} if {_for_host(route)} {_for_path(route)}".rstrip()
+    if secure:
+        yield from _choose_backend(secure, _WAS_HTTPS)
+        yield f"use_backend no-host if {_WAS_HTTPS}"  # and not the redirect, which would lead here again
+    yield from _choose_backend(served)
     others = [_backend_name(application, route) for application, route in served if not (route.host or route.path)]
+    if _list_balancers(routes) and not others:
+        yield f"use_backend health-check if balancer {route_rules.BY_ADDRESS}"
     yield f"default_backend {others[0] if others else 'no-host'}"
 
 
@@ -347,8 +409,11 @@ def _user_lists(routes: Iterable[Route]) -> Iterator[str]:
         yield from (f"user {user} password '{hashed}'" for user, hashed in sorted(users.items()))
 
 
-def configuration(view: View, served: Sequence[Served], has_ipv6: bool) -> Configuration:
-    """Return the configuration for routes that :func:`select` has chosen; an empty one for none."""
+def configuration(view: View, served: Sequence[Served], has_ipv6: bool, secret: str = "") -> Configuration:
+    """Return the configuration for routes that :func:`select` has chosen; an empty one for none.
+
+    :param secret: which all machines have, for the cookies of sticky routes
+    """
     ports: dict[tuple[str, int], list[Served]] = {}
     backends: dict[str, Served] = {}
     forwarded = [route for _application, route in served if route.is_forwarded and route.service in view.services]
@@ -359,13 +424,25 @@ def configuration(view: View, served: Sequence[Served], has_ipv6: bool) -> Confi
         own = (route, _challenges(route)) if route.challenges else (route,)
         backends |= {_backend_name(application, one): (application, one) for one in own}
     routes = [route for _application, route in served]
-    frontends = [line for _port, some in sorted(ports.items()) for line in _frontend(some, has_ipv6)]
+    frontends = [
+        line
+        for _port, some in sorted(ports.items())
+        for line in _frontend(some, _list_secure(some[0][1], ports), has_ipv6)
+    ]
     guarded = [route for route in routes if route.options.guards]
     exact = {_backend_name(*one) for one in served if one[1].path and _needs_exact_path(one[1], guarded)}
     return Configuration(
         (*_HEAD, *_user_lists(routes), *frontends, *relays) if served or relays else (),
-        {name: tuple(_backend(*one, name in exact)) for name, one in backends.items()},
+        {
+            name: (
+                *_backend(*one, name in exact),
+                *route_rules.keep_sessions(*one, secret),
+                *route_rules.prepare_connection(one[1]),
+            )
+            for name, one in backends.items()
+        },
         {name: _servers(view, route) for name, (_application, route) in backends.items()},
         {_page(one): one.options.maintenance for one in routes if one.options.maintenance},
-        frozenset(name for name, (_application, route) in backends.items() if route.options.grpc),
+        {name: tuple(route_rules.list_server_options(route)) for name, (_application, route) in backends.items()},
+        frozenset(name for name, (_application, route) in backends.items() if route.options.sticky),
     )

@@ -20,7 +20,7 @@ from pathlib import Path
 from ...common.atomic_file import write_atomic
 from ...common.network import CERTIFICATES, Route, certificate_file
 from ...common.releases import certificates_group
-from ...fleetd.cluster.files import File
+from ...fleetd.cluster.files import Cipher, File, FileError
 from . import haproxy
 from .haproxy import ADMIN_SOCKET, Configuration, Served, server_name
 from .system import CommandError, run
@@ -56,6 +56,14 @@ def store_certificates(groups: set[str], files: Sequence[File]) -> None:
 
 def _certificate(application: str, route: Route) -> Path:
     return Path(CERTIFICATES, certificates_group(application), certificate_file(route.host))
+
+
+def _read_cookie_secret() -> str:
+    """Return the secret for the cookies of sticky routes; "" if the machine lacks the cluster's key."""
+    try:
+        return Cipher().derive_key("cookies of sticky routes")
+    except FileError:
+        return ""
 
 
 def _bind_error(address: str, port: int) -> str:
@@ -126,6 +134,8 @@ class Proxy:
                 if error := _bind_error(route.address, port):
                     return f"cannot listen at port {port} ({error}): {_FREE_IT}"
             self._free.add((route.address, route.ports))
+        if route.options.sticky and not _read_cookie_secret():
+            return "cannot read the cluster's key for files, which sticky needs: run site.yml"
         return self._refused.get((application, route), "")
 
     def select(self, view: View) -> tuple[list[Served], dict[str, list[str]]]:
@@ -145,6 +155,7 @@ class Proxy:
     def _certificates(self, served: Sequence[Served]) -> dict[str, str]:
         """Return the text of each list of certificates. A host that has no usable one fails alone."""
         lists = {haproxy.certificate_list(route.address, route.port): "" for _application, route in served if route.tls}
+        usable: list[tuple[Route, Path, str]] = []
         # the routes of a host's paths have one certificate
         for application, route in {(name, *route.key[:3]): (name, route) for name, route in served}.values():
             if route.tls and route.host and (path := _certificate(application, route)).exists():
@@ -155,7 +166,12 @@ class Proxy:
                         f"cannot use the certificate of {route.host}: {error}"
                     )
                 else:
-                    lists[haproxy.certificate_list(route.address, route.port)] += f"# {digest}\n{path} {route.host}\n"
+                    usable.append((route, path, digest))
+        for route, path, digest in usable:
+            # HAProxy prefers an ECDSA wildcard to a name's own RSA certificate, unless the wildcard excludes that name
+            beside = (one.host for one, _path, _digest in usable if one.key[:2] == route.key[:2])
+            hosts = [route.host, *(f"!{host}" for host in beside if host != route.host and route.takes_host(host))]
+            lists[haproxy.certificate_list(route.address, route.port)] += f"# {digest}\n{path} {' '.join(hosts)}\n"
         return lists
 
     async def _find_refused(self, view: View, served: Sequence[Served]) -> bool:
@@ -179,7 +195,8 @@ class Proxy:
         """Return when HAProxy serves what the view says. Raises OSError."""
         served, self.errors = self.select(view)
         served = [one for one in served if one[1].protocol == "tcp"]
-        wanted, lists = haproxy.configuration(view, served, os.path.exists(HAS_IPV6)), self._certificates(served)
+        wanted = haproxy.configuration(view, served, os.path.exists(HAS_IPV6), _read_cookie_secret())
+        lists = self._certificates(served)
         version = hashlib.sha256(repr((wanted.lines, wanted.backends, lists)).encode()).hexdigest()[:16]
         running = frozenset(
             one.address for _name, route in served if not route.is_forwarded for one in view.containers(route.service)
@@ -234,6 +251,8 @@ class Proxy:
                     )
                     if "New server registered" not in said:
                         raise OSError(f"HAProxy does not add the server {name}: {said.strip()}")
+                    if backend in wanted.sticky:  # an added server has no cookie before this
+                        await ask(f"enable dynamic-cookie backend {backend}")
                 if present.get((backend, place), "MAINT").startswith("MAINT"):
                     await ask(f"enable health {name}; set server {name} state ready; set server {name} health up")
         for backend, place in present:
