@@ -89,7 +89,7 @@ WITHOUT_SECRET = {
     *("constraints.machine_id", "constraints.machine_of", "ports", "schedule", "standby", "pull", "restart"),
     *("files.mode", "resources.memory", "listen.allow", "listen.address", "listen.mode", "listen.tls"),
     *("trusted_proxies", "floating.address", "acme.lego_sha256", "update_order", "concurrent_volumes"),
-    *("overwrite_files", "listen.rate_limit", "listen.accept_proxy", "listen.shared_with"),
+    *("overwrite_files", "endpoint_mode", "listen.rate_limit", "listen.accept_proxy", "listen.shared_with"),
 }
 STREAMS = ("/events", "/records")
 

@@ -371,7 +371,7 @@ def relays(cluster: Cluster, seen: View, folder: Path) -> Iterator[None]:
 
     async def serve() -> None:
         relay = UdpRelay()
-        with running_haproxy(folder / "haproxy.cfg", 8080):
+        with running_haproxy(folder / "haproxy.cfg", 8090):  # which passes no local client on to the server
             assert relay.serve({one: DB_ADDRESS for one in routes if one.mode == "udp"}) == {}
             is_up.set()
             await asyncio.to_thread(is_done.wait)
