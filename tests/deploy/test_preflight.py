@@ -72,6 +72,9 @@ def test_a_lego_that_a_machine_cannot_use_is_refused_unless_an_archive_replaces_
 
 def test_a_release_waits_as_long_as_a_service_may_take() -> None:
     assert [planned([{**WEB, "start_timeout": seconds}]).plan.release.timeout for seconds in (60, "900")] == [300, 900]
+    assert [planned([{**WEB, "drain_timeout": seconds}]).plan.release.timeout for seconds in (0, 600)] == [300, 870]
+    assert planned([{**WEB, "drain_timeout": 600}]).network.services[0].drain_timeout == 600
+    assert "drain_timeout is -1: must be 0 or greater" in planned([{**WEB, "drain_timeout": -1}]).errors[0]
 
 
 def test_no_start_is_ended_within_the_start_period() -> None:

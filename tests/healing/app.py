@@ -5,6 +5,7 @@
 """Runs in containers: an HTTP server at port 8000 that says what it was asked, and keeps rows in SQLite.
 
 With the variable DB it passes requests for rows on to that service. It is unhealthy while /tmp/sick exists.
+It listens after START_SECONDS, and fails then with the variable CRASH or the file /data/crash.
 """
 
 import json
@@ -34,6 +35,10 @@ def rows(path: str) -> dict[str, object]:
 
 
 class Handler(BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.do_GET()
+
     def do_GET(self) -> None:
         if self.path.startswith("/slow/"):
             time.sleep(int(self.path.removeprefix("/slow/")))
@@ -48,5 +53,16 @@ class Handler(BaseHTTPRequestHandler):
         """The proxy's access log is to be the only one."""
 
 
+class Server(ThreadingHTTPServer):
+    request_queue_size = 1024
+
+    def handle_error(self, *_request: object) -> None:
+        """The proxy's health checks end with a reset."""
+
+
 if __name__ == "__main__":
-    ThreadingHTTPServer(("", 8000), Handler).serve_forever()
+    time.sleep(float(os.environ.get("START_SECONDS", "0")))
+    if os.environ.get("CRASH") or os.path.exists("/data/crash"):
+        raise SystemExit(3)
+    Handler.protocol_version = os.environ.get("PROTOCOL", "HTTP/1.0")
+    Server(("", 8000), Handler).serve_forever()

@@ -38,6 +38,19 @@ def test_a_container_gets_connections_when_it_is_up_and_loses_them_before_it_sto
     assert machine.list_events() == ["create c1", "start c1", "up c1", ready, "leave c1", "stop c1"]
 
 
+def test_the_time_for_a_stop_begins_when_the_container_is_drained(machine: Machine) -> None:
+    main = machine.call("run", machine.write_spec())
+    machine.await_event("READY")
+    (machine.root / "busy").touch()
+    main.terminate()
+    main.wait()
+    stop = machine.call("stop", "10")
+    assert machine.await_event("EXTEND", 2) == "EXTEND_TIMEOUT_USEC=40000000"
+    assert (machine.list_events("stop"), stop.poll()) == ([], None)
+    (machine.root / "busy").unlink()
+    assert (stop.wait(SECONDS), machine.list_events("stop")) == (0, ["stop c1"])
+
+
 def test_a_container_is_kept_through_a_boot_until_its_spec_or_its_variables_change(machine: Machine) -> None:
     (variables := machine.root / "variables").write_text("A=1\n")
     spec = machine.write_spec({"env_file": [str(variables)]}, EXIT="0")

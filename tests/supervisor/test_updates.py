@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import time
 from typing import Any
 
 import pytest
@@ -50,6 +51,29 @@ def test_the_order_of_an_update(machine: Machine, order: str, listen: str, steps
     assert update(machine, order, LISTEN=HTTP) == 0
     require_only(machine, main, "c2")
     assert machine.list_events(*steps) == steps
+
+
+def test_draining_takes_none_of_an_updates_time(machine: Machine) -> None:
+    start(machine)
+    (machine.root / "busy").touch()
+    call = machine.call("update", machine.write_spec(VERSION="2"), "stop-first", "2")
+    machine.await_event("EXTEND", 20)
+    (machine.root / "busy").unlink()
+    machine.await_event("start c2")
+    time.sleep(0.3)
+    machine.listen("c2", HTTP)
+    assert call.wait(SECONDS) == 0
+
+
+def test_a_container_that_was_stopped_in_vain_gets_connections_only_when_it_listens_again(machine: Machine) -> None:
+    start(machine)
+    machine.containers["c1"]["Config"]["Env"].append("LISTEN=")
+    call = machine.call("update", machine.write_spec(EXIT="3"), "stop-first", "30")
+    machine.await_event("start c1", 2)
+    time.sleep(0.3)
+    assert machine.list_events("up") == ["up c1"]
+    machine.listen("c1", HTTP)
+    assert (call.wait(SECONDS), machine.list_events("up")) == (os.EX_UNAVAILABLE, ["up c1"] * 2)
 
 
 def test_the_same_spec_replaces_nothing(machine: Machine) -> None:

@@ -26,13 +26,18 @@ def _answers(port: int) -> bool:
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
-@contextlib.contextmanager
-def running_haproxy(file: Path, port: int) -> Iterator[None]:
-    """Run it with a configuration, from when a port of 127.0.0.1 answers. Raises OSError if it cannot be had."""
+def start_haproxy(*arguments: str | Path) -> subprocess.Popen[bytes]:
+    """Start it in the foreground. Raises OSError if it cannot be had."""
     root = debian.unpack(*PACKAGES, suite="bookworm")
     environment = {**os.environ, "LD_LIBRARY_PATH": ":".join(map(str, root.glob("usr/lib/*-linux-gnu")))}
     program = os.environ.get("HAPROXY") or root / "usr/sbin/haproxy"
-    with subprocess.Popen([program, "-db", "-f", file], env=environment) as process:
+    return subprocess.Popen([program, "-db", *arguments], env=environment)
+
+
+@contextlib.contextmanager
+def running_haproxy(file: Path, port: int) -> Iterator[None]:
+    """Run it with a configuration, from when a port of 127.0.0.1 answers. Raises OSError if it cannot be had."""
+    with start_haproxy("-f", file) as process:
         try:
             wait("HAProxy", 60, lambda: process.poll() is not None or _answers(port), pause=0.05)
             assert process.poll() is None, "HAProxy has refused its configuration"

@@ -132,8 +132,8 @@ def _text(plan: Planned) -> str:
         others = {key: value for key, value in entry.items() if key not in ("name", "content", "claims")}
         ending = "" if content.endswith("\n") else "\n(no newline at the end)\n"
         lines.append(f"==> {kind} {entry['name']} {json.dumps(others, sort_keys=True)}\n{content}{ending}")
-    for kind, entries in (("service", plan.network.services), ("route", plan.network.routes)):
-        lines += [f"==> {kind} {json.dumps(_filled(one))}\n" for one in entries]
+    lines += [f"==> service {json.dumps(codec.encode(one))}\n" for one in plan.network.services]
+    lines += [f"==> route {json.dumps(_filled(one))}\n" for one in plan.network.routes]
     return "\n".join(lines)
 
 

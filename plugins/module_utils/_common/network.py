@@ -49,6 +49,10 @@ ETCD_ENDPOINT = f"http://{ETCD_NAME}:2379"
 APPLICATION_KEYS = "/flotilla/applications/"
 #: The numbers that services can have. A service's address is the beginning of the services' range plus its number.
 SERVICE_NUMBERS = range(256, 65535)
+#: Seconds for which a replica is awaited at most, from when it gets no new connections.
+AWAIT_SECONDS = 120
+#: Seconds for which a replica that is to stop may finish its requests, unless its service has ``drain_timeout``.
+DRAIN_SECONDS = 30
 _ACCESS_LOG = "flotilla-proxy@"
 
 JOINING, STARTING, READY, UNHEALTHY, STOPPING = "joining", "starting", "ready", "unhealthy", "stopping"
@@ -109,6 +113,7 @@ class Endpoint:
     :ivar unit: "" for a container of ``flotilla run``, which gets no connections for its service
     :ivar names: of this container alone: the one in the engine, and its host name
     :ivar state: joining (it does not run yet), starting, ready, unhealthy or stopping
+    :ivar draining: while it is stopping after it was healthy, the word by which machines report on it
     """
 
     address: str
@@ -116,14 +121,40 @@ class Endpoint:
     unit: str = ""
     names: tuple[str, ...] = ()
     state: str = JOINING
+    draining: str = ""
+
+
+@dataclass(frozen=True)
+class AwaitedReplica:
+    """A replica that was healthy when it was stopped for an update, a restart or a move, and is not up again yet.
+
+    :ivar run: tells this stop from others of the unit
+    """
+
+    service: str
+    unit: str
+    run: str
+    is_global: bool = False
 
 
 @dataclass(frozen=True)
 class Endpoints:
-    """All of one machine, with the kernel's id of the boot in which they run."""
+    """All of one machine, with the kernel's id of the boot in which they run.
+
+    :ivar awaited: the replicas that it has stopped, and that are to come back there or elsewhere
+    """
 
     endpoints: tuple[Endpoint, ...] = ()
     boot_id: str = ""
+    awaited: tuple[AwaitedReplica, ...] = ()
+
+
+@dataclass(frozen=True)
+class DrainReport:
+    """The draining containers to which a machine sends no new connections, by whether its proxy has requests there."""
+
+    busy: tuple[str, ...] = ()
+    idle: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -142,6 +173,7 @@ class NetworkService:
     :ivar cloud_metadata: whether it reaches the metadata service of its machine's cloud
     :ivar is_single: whether it has one replica, which calls others from the service's address
     :ivar dnsrr: whether its names resolve to the addresses of its replicas, in place of the service's
+    :ivar drain_timeout: seconds for which a replica that is to stop may finish its requests
     """
 
     name: str
@@ -158,6 +190,7 @@ class NetworkService:
     cloud_metadata: bool = False
     is_single: bool = False
     dnsrr: bool = False
+    drain_timeout: int = DRAIN_SECONDS
 
 
 @dataclass(frozen=True)

@@ -144,6 +144,7 @@ MACHINE = (
     "answer/{id}/",
     "peer/{id}",
     "endpoints/{id}",
+    "requests/{id}",
 )
 
 

@@ -58,8 +58,13 @@ stop)
     end=$((${now%.*} + $3 + 20))
     # shellcheck disable=SC2016
     call "$@" && while answer=$(timeout 8 sh -c 'read -r line; echo "$line"' <&3); do
-        [ "$answer" != "exit 0" ] || exit 0
-        [ "$answer" = wait ] || break
+        case $answer in
+        "exit 0") exit 0 ;;
+        # it still answers requests, and its grace has not begun
+        extend) read -r now _ </proc/uptime && end=$((${now%.*} + $3 + 20)) ;;
+        wait) ;;
+        *) break ;;
+        esac
     done
     echo "the supervisor or the engine does not answer: stopping the container without them" >&2
     for record in "$running"/*; do

@@ -398,6 +398,12 @@ argument_specs:
           check is added.
         type: int
         default: 300
+      drain_timeout:
+        description: >-
+          Seconds for which a replica that is to stop may finish the HTTP requests of its routes. It gets its stop
+          signal as soon as it has none.
+        type: int
+        default: 30
       stop_timeout:
         description: >-
           Seconds that the container has to exit before it is killed.

@@ -231,7 +231,9 @@ def _connect(
         report.warn(f"services.{name}.expose", f"{sentence}: write {draft['name']}.PORT in listen to choose another")
     # with a port in each title, that of the first one would have none
     targets |= {*ports} if asked and not (targets and asked == {0}) else set()
-    targets |= sites.targets(f"{OURS}.{name}", ports, report) if sites else set()
+    routed = sites.targets(f"{OURS}.{name}", ports, report) if sites else set()
+    targets |= routed
+    draft["wait_for_ports"] += sorted(routed.difference(draft["wait_for_ports"]))
     draft["announce"] = sorted(targets | asked - {0})
     # A port at 127.0.0.1 is often for an interface that is off by default. An update waits if the old version listens.
     is_local = all(entry.get("address") for entry in draft["everywhere"] if entry["mode"] == "tcp")

@@ -16,6 +16,7 @@ from typing import Any
 
 from ..common.unit.name import name_timer
 from .cluster.model import LAUNCHED, LOADED
+from .host.supervisor_fence import skip_draining
 from .runtime.clock import now, trusted_until
 from .runtime.state_files import StateFiles
 
@@ -79,6 +80,7 @@ def fence(state_files: StateFiles, grace: float) -> None:
     for record_name, record in fenced.items():
         unit = _service_of(record)
         log.warning("stopping %s, because fleetd does not look after it", unit)
+        skip_draining(unit)
         # the timer first, or it could start the job again
         timers = units & {name_timer(unit)} if record.get("is_job") else ()
         stops[record_name] = subprocess.Popen(["systemctl", "stop", "--", *timers, unit])

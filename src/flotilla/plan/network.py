@@ -103,6 +103,7 @@ def _described(service: Service, application: str) -> NetworkService:
         service.cloud_metadata,
         is_single=is_one and not is_dnsrr and mode_of(service) == "bridge",
         dnsrr=is_dnsrr,
+        drain_timeout=service.drain_timeout,
     )
 
 

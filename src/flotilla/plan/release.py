@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 
 from ..common.image_names import is_kept_name
 from ..common.machine_requests import MachineReport
-from ..common.network import ApplicationNetwork, Route
+from ..common.network import DRAIN_SECONDS, ApplicationNetwork, Route
 from ..common.protection import RestorePlan
 from ..common.releases import (
     CREATE,
@@ -271,6 +271,13 @@ def _with_certificates(release: Release, deployment: Deployment, state: ClusterS
     )
 
 
+def _choose_timeout(asked: int, services: Sequence[Service]) -> int:
+    """Return the seconds in which a replica has to come up: more than asked if a service's start or drain needs it."""
+    slow = (one for one in services if one.start_timeout or (one.health and one.health.start_period))
+    longer = max([0, *(one.drain_timeout - DRAIN_SECONDS for one in services)])
+    return max([asked, *map(replica.start_timeout, slow)]) + longer
+
+
 def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Known, policy: Policy) -> ReleasePlan:
     """Plan the release of a deployment that :func:`.validation.validate` has accepted; ``pins`` are by name."""
     state = known.state
@@ -291,16 +298,7 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
         labels=tuple(image_label(deployment.name, pin.pinned) for pin in pins.values() if is_kept_name(pin.pinned)),
         volumes=tuple(sorted(_own_volumes(deployment))),
         addresses=tuple(proxy.addresses(deployment.proxies, machine)),
-        timeout=max(
-            [
-                policy.timeout,
-                *(
-                    replica.start_timeout(one)
-                    for one in services
-                    if one.start_timeout or (one.health and one.health.start_period)
-                ),
-            ]
-        ),
+        timeout=_choose_timeout(policy.timeout, services),
     )
     plan = plan_units(base, state, policy.rollback)
     changed = {change.service for change in plan.changes}

@@ -93,6 +93,7 @@ def _number_errors(service: Service) -> list[str]:
     numbers = {
         "parallel": service.parallel,
         "start_timeout": service.start_timeout,
+        "drain_timeout": service.drain_timeout,
         "stop_timeout": service.stop_timeout,
         "monitor": service.monitor,
         **{f"health.{key}": value for key, value in vars(service.health or Health()).items()},

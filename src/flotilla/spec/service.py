@@ -14,7 +14,7 @@ import functools
 import re
 from collections.abc import Mapping, Sequence
 
-from ..common.network import ETCD_ENDPOINT
+from ..common.network import DRAIN_SECONDS, ETCD_ENDPOINT
 from .container import ContainerConfig, merge_configs
 from .keys import key
 from .project_files import ProjectFiles
@@ -285,6 +285,11 @@ class Service:
         " health check is added.",
         default=0,
         shown_default=300,
+    )
+    drain_timeout: int = key(
+        "Seconds for which a replica that is to stop may finish the HTTP requests of its routes. It gets its stop"
+        " signal as soon as it has none.",
+        default=DRAIN_SECONDS,
     )
     stop_timeout: int = key("Seconds that the container has to exit before it is killed.", default=10)
     arguments: Sequence[str] = key("Further options of C(docker run). One that is unsupported is refused.", default=())

@@ -57,6 +57,13 @@ class Call:
         """Tell the caller that its call is being worked on; returns whether it is still there."""
         return self._write("wait")
 
+    async def extend(self, seconds: float) -> None:
+        """Have the caller and systemd wait from now on: the first for as long as at first, systemd so many seconds."""
+        if self._write("extend"):
+            with suppress(OSError):  # the limit stays as it was
+                text = f"EXTEND_TIMEOUT_USEC={int(seconds * 1e6)}"
+                await asyncio.to_thread(_send_as, self._pid, self._notify_socket, text)
+
     def say(self, text: str) -> None:
         """Write a line to the unit's journal."""
         self._write(f"say {' '.join(text.split())[:_TEXT_MAX]}")

@@ -297,11 +297,12 @@ class Containers:
                 self._set(replace(other, leaving=bool(other.pid)))
             self.save()
 
-    def set_leaving(self, container: str) -> Lease | None:
-        """Note that a container is about to be stopped; returns its lease as it was."""
-        if lease := self.find_lease(container):
+    def set_leaving(self, container: str) -> None:
+        """Note that a container is about to be stopped."""
+        if (lease := self.find_lease(container)) and not lease.leaving:
             self._set(replace(lease, leaving=True))
-        return lease
+            with suppress(OSError):  # a full /run must not keep it from being stopped
+                self.save()
 
     def note_engine(self, has_none: bool) -> None:
         """Note whether the engine has a fault. No events tell then which containers end, so the kernel is asked."""

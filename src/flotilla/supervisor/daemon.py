@@ -4,8 +4,8 @@
 """flotilla-supervisor.service: wires the parts together, and answers requests at its control socket.
 
 A request and its answer are one line of JSON each. ``action`` is ``report``, ``engine``, ``outdated``, ``resources``,
-``firewall``, ``create`` or ``release``. To ``health`` there is a line at each change, for as long as it is read.
-Units use calls.py.
+``firewall``, ``create``, ``release`` or ``fence``. To ``health`` there is a line at each change, for as long
+as it is read. Units use calls.py.
 """
 
 from __future__ import annotations
@@ -32,7 +32,6 @@ from ..common import codec
 from ..common.config import Config, ConfigError, load
 from ..common.network import (
     PROXY_DOWN,
-    READY,
     SETTINGS_FILE,
     Endpoints,
     Link,
@@ -44,20 +43,22 @@ from ..common.network import (
 from ..common.sd_notify import notify
 from ..common.unit.faults import NETWORK, Health
 from ..fleetd.cluster.files import Cipher, FileStore
-from ..fleetd.cluster.model import Target, Unit, decode_target, decode_unit
+from ..fleetd.cluster.model import Target, Unit
 from ..fleetd.host.supervisor_client import HEARTBEAT
 from ..spec.container import ContainerConfig
 from ..spec.replica import OneOff
-from . import resources
+from . import draining, resources
 from .containers import Containers
 from .engine import Engine
 from .factory import Factory
 from .images import prune_images
 from .inspection import Inspection
 from .network import announcer, checks, haproxy, kernel, leases, mesh, port_links, probe, proxy
+from .network.awaited import AwaitedReplicas, read_placement
 from .network.connections import Connections
 from .network.forwarder import Forwarder
 from .network.gateway_unit import GatewayUnit
+from .network.holding import HeldQueries
 from .network.registry import Registry
 from .network.resolver import Resolver
 from .network.rules import BridgePort
@@ -81,8 +82,6 @@ REPAIR_SECONDS = 60.0
 ETCD_SECONDS = 2.0
 #: Seconds for which a container waits for the network of a machine that has just booted or joined.
 JOIN_SECONDS = 60.0
-#: Seconds in which all machines turn away from a replica, before it is stopped.
-LINGER = 0.5
 #: Seconds between two records of this machine's containers while many change. Each one is work for all machines.
 PUBLISH_INTERVAL = 1.5
 _FIRST_PASSED_FD = 3
@@ -111,6 +110,7 @@ class Supervisor:
         self._settings, self._machine = settings, machine
         config = load(FLEET_CONF)[0]
         self._registry = Registry(lambda: load(FLEET_CONF)[0], machine, self._on_change, self._on_file)
+        self._awaited = AwaitedReplicas(self._registry, machine, RUNTIME / "awaited.json", self._on_change)
         self._engine = Engine()
         self._containers = Containers(settings, self._engine, RUNTIME, self._on_change, self._on_engine)
         self._factory = Factory(self._engine, self._containers, self, machine)
@@ -138,12 +138,14 @@ class Supervisor:
         self._bridge = Job("make the network of its containers", self._do_bridge)
         self._probe = Job("probe the other machines", self._do_probe)
         self._prepare = Job("let the network's packets through", self._kernel.prepare)
-        self._rules = Job("load the network's rules", lambda: self._kernel.load(self.view(), self._ports()), LINGER / 2)
+        self._rules = Job("load the network's rules", lambda: self._kernel.load(self.view(), self._ports()), 0.25)
         self._forward = Job("forward published ports", self._do_forward)
         self._cleanup = Job("end stale connections", self._do_cleanup)
         self._certificates = Job("fetch certificates", self._do_certificates)
         self._routes = Job("run its proxy", self._do_routes)
         self._gateway = Job("run its gateway to etcd", lambda: self._gateway_unit.apply(self.view().etcd_users))
+        steps = draining.Steps(self.view, self._tell_others, (self._rules, self._forward, self._routes))
+        self._drains = draining.Drains(self._registry, self._containers, self._awaited, steps)
         self._local_jobs = (self._prepare, self._rules, self._forward, self._cleanup, self._routes, self._gateway)
         self._jobs: tuple[Job, ...] = (
             self._register,
@@ -172,7 +174,7 @@ class Supervisor:
                 etcd_hosts=old.etcd_hosts,
                 silent=self._silence.machines,
             )
-            self._known = self._registry.complete(own)
+            self._known = self._awaited.complete(self._registry.complete(own))
         return self._known
 
     def _ports(self) -> list[BridgePort]:
@@ -195,6 +197,7 @@ class Supervisor:
         self._is_stale = True
         changed, self._health_changed = self._health_changed, asyncio.Event()
         changed.set()
+        self._drains.note_change()
         for job in (self._register, self._publish, self._tunnel, self._bridge, self._rules, self._forward):
             job.kick()
         for work in (self._cleanup, self._routes, self._gateway, self._silence):
@@ -263,7 +266,8 @@ class Supervisor:
     async def _do_publish(self) -> bool:
         self._announcer.set(announcer.queries(self.view()))
         if self._registry.is_current.is_set() and self._containers.is_known.is_set():
-            return await self._registry.publish(Endpoints(self.view().endpoints[self._machine], self._boot_id))
+            own = self.view().endpoints[self._machine]
+            return await self._registry.publish(Endpoints(own, self._boot_id, self._awaited.own))
         return False
 
     async def _do_tunnel(self) -> None:
@@ -376,20 +380,13 @@ class Supervisor:
         await _within(ETCD_SECONDS, *(job.done(is_urgent) for job in (self._rules, self._forward, self._publish)))
 
     async def leave(self, container: str) -> None:
-        lease = self._containers.set_leaving(container)
-        if lease and lease.state == READY:
-            await self._tell_others()
-            if self.view().ready(lease.service):  # else there is nowhere to turn to
-                await asyncio.sleep(LINGER)
+        await self._drains.leave(container)
 
     # requests
 
     async def _read_placement(self, name: str) -> tuple[Unit | None, Target]:
-        keys = self._registry.keys
-        read = [e.op_get(keys.unit(name)), e.op_get(keys.target(name))]
-        units, targets = (await self._registry.etcd().txn([], read)).ranges
-        unit = next((decode_unit(kv.key, name, kv.value) for kv in units), None)
-        return unit, next((decode_target(kv.key, kv.value) for kv in targets), Target())
+        found = await read_placement(self._registry, name)
+        return found.unit, found.target
 
     async def _tell_health(self, writer: asyncio.StreamWriter) -> None:
         told, due = None, 0.0
@@ -449,6 +446,8 @@ class Supervisor:
             return {"units": await self._replicas.list_outdated()}
         if action == "release":
             await self._replicas.release(request["unit"])
+        elif action == "fence":
+            self._drains.fence(request["unit"])
         elif action != "engine":
             raise ValueError(f"the supervisor does not know the request {action}: run site.yml")
         return {"engine_fault": self._vitals.has_no_engine}
@@ -467,8 +466,9 @@ class Supervisor:
         """Begin once it is known what runs; until then systemd holds queries and requests."""
         await _within(ETCD_SECONDS, self._registry.is_current.wait(), self._containers.is_known.wait())
         self._repair()
-        resolver = Resolver(self.view)
-        works: list[Awaitable[object]] = [job.run() for job in self._local_jobs]
+        held = HeldQueries(self.view, lambda: self._health_changed.wait(), self._routes.done)
+        resolver = Resolver(self.view, held)
+        works: list[Awaitable[object]] = [job.run() for job in (*self._local_jobs, self._drains.job)]
         for one in sockets:
             if one.family == socket.AF_UNIX:
                 works.append(

@@ -48,7 +48,7 @@ class Network(Protocol):
         """Send new connections to a container, in place of its unit's others."""
 
     async def leave(self, container: str) -> None:
-        """Return when no machine sends new connections to a container."""
+        """Return when no machine sends new connections to a container, and it has answered its routes' requests."""
 
     def can_rejoin(self, container: Inspection) -> bool:
         """Whether a stopped container's address is still its own."""

@@ -211,11 +211,15 @@ class Replica:
 
     async def _stop(self, call: Call) -> None:
         """Answer 0 once nothing runs, and 1 if the unit has to stop its containers without the engine."""
-        work, end = self.end_unwanted(), time.monotonic() + int(call.arguments[0]) + STOP_SECONDS
+        work, seconds = self.end_unwanted(), int(call.arguments[0]) + STOP_SECONDS
+        end = time.monotonic() + seconds
         with suppress(OSError):  # the engine does not answer
             while not (await asyncio.wait([work], timeout=HEARTBEAT))[0] and time.monotonic() < end:
                 if self._containers.has_no_engine or not call.keep_waiting():
                     break
+                if self.own.is_draining:
+                    end = time.monotonic() + seconds
+                    await call.extend(seconds + STOP_SECONDS)
                 await self._factory.engine.ping(PING_SECONDS)
         call.exit(int(any((self.own.folder / "running").iterdir())))
 

@@ -74,6 +74,7 @@ class UnitContainers:
         self.unit, self.factory = unit, factory
         self.folder = host.STATE / "replicas" / unit
         self.record = Record()
+        self._draining: set[str] = set()
         self._tasks: dict[tuple[str, str], asyncio.Task[None]] = {}
         (self.folder / "running").mkdir(parents=True, exist_ok=True)
         with suppress(FileNotFoundError, ValueError):  # the unit has not run since the boot
@@ -112,6 +113,11 @@ class UnitContainers:
 
     def is_busy(self, verb: str, container: str) -> bool:
         return (verb, container) in self._tasks
+
+    @property
+    def is_draining(self) -> bool:
+        """Whether a container is to be stopped, and has not got its stop signal yet."""
+        return bool(self._draining)
 
     async def await_task(self, verb: str, container: str, seconds: float | None = None) -> None:
         """Return when what :meth:`spawn` has begun is over, however it has ended, or after so many seconds."""
@@ -169,7 +175,7 @@ class UnitContainers:
             path.unlink(missing_ok=True)
 
     async def stop(self, container: str) -> None:
-        """Give a container its stop signal and its grace, once no machine sends it connections. Raises OSError."""
+        """Give a container its stop signal and its grace, once it is drained. Raises OSError."""
         await asyncio.shield(self.spawn("stop", container, lambda: self._stop(container)))
 
     async def _stop(self, container: str) -> None:
@@ -177,7 +183,11 @@ class UnitContainers:
         if known := self.find(container):
             self._copy_output(known)  # an earlier supervisor may have begun with that
         if known and known.pid:
-            await self.factory.network.leave(container)
+            self._draining.add(container)
+            try:
+                await self.factory.network.leave(container)
+            finally:
+                self._draining.discard(container)
         if (known := await self.factory.containers.refresh(container)) and known.pid:
             await self.factory.engine.stop(container, known.stop_timeout)
             await self.factory.containers.refresh(container)

@@ -23,10 +23,14 @@ from .inspection import NAME_LABEL, Inspection
 from .readiness import FIRST_EPHEMERAL_PORT, NotUpError, Readiness, list_ports
 from .unit_containers import PendingUpdate, UnitContainers
 
-#: Seconds in which all proxies turn to the new address, also on a busy machine, before the old container stops.
+#: Seconds for the old container's last connections to its name and its ports, which no proxy sees, before it stops.
 HANDOVER_SECONDS = 5.0
 #: Seconds before systemd would give an update up, in which it is taken back.
 SPARE_SECONDS = 10.0
+#: Seconds for which an old container that was stopped in vain may take to come up, until it gets connections anyway.
+RETURN_SECONDS = 60.0
+#: Seconds by which an update's time is extended, again and again while the old container is draining.
+EXTEND_SECONDS = 1.0
 
 
 async def update(own: UnitContainers, main: Call, call: Call) -> int:
@@ -86,12 +90,28 @@ async def _begin(own: UnitContainers, wanted: Wanted, pending: PendingUpdate, or
     return pending
 
 
+async def _stop_others(own: UnitContainers, pending: PendingUpdate, main: Call) -> PendingUpdate:
+    """Stop the old container, and return the update with its deadline put off by the time of draining."""
+    # that of the update before may still be within its grace
+    stops = asyncio.gather(*(own.stop(one.id) for one in own.list_all() if one.id != pending.container))
+    try:
+        while not (await asyncio.wait([stops], timeout=EXTEND_SECONDS))[0]:
+            if own.is_draining:
+                pending = replace(pending, deadline=pending.deadline + EXTEND_SECONDS)
+                own.save(update=pending)
+                await main.extend(pending.deadline + SPARE_SECONDS - time.monotonic())
+        await stops
+    finally:
+        stops.cancel()
+    return pending
+
+
 async def _bring_up(own: UnitContainers, spec: ReplicaSpec, pending: PendingUpdate, main: Call) -> Inspection:
     """Start the new container, and return it once it gets connections."""
     if not (new := own.find(pending.container)):
         raise NotUpError("was removed")
-    if pending.stops_first:  # that of the update before may still be within its grace
-        await asyncio.gather(*(own.stop(one.id) for one in own.list_all() if one.id != new.id))
+    if pending.stops_first:
+        pending = await _stop_others(own, pending, main)
     await own.deliver_files(spec, main, may_go_back=False)
     new = own.adopt(new.id) if new.pid else await own.start(new, main)
     readiness = Readiness(own.factory.engine, own.factory.containers, new)
@@ -121,6 +141,14 @@ async def _put_files_back(own: UnitContainers, main: Call) -> None:
         main.say(text)
 
 
+async def _await_return(own: UnitContainers, old: Inspection, pending: PendingUpdate, main: Call) -> None:
+    """Return when the old container answers again, as the requests that have waited go to it next."""
+    await main.extend(RETURN_SECONDS + SPARE_SECONDS)
+    with suppress(NotUpError, TimeoutError):  # it fares as after any start
+        async with asyncio.timeout(RETURN_SECONDS):
+            await Readiness(own.factory.engine, own.factory.containers, old).await_update((), pending.old_ports)
+
+
 async def take_back(own: UnitContainers, main: Call) -> bool:
     """End a pending update, if any, and have the old container run as before; returns whether that has worked."""
     if not (pending := own.record.update):
@@ -132,14 +160,15 @@ async def take_back(own: UnitContainers, main: Call) -> bool:
             await own.await_task("stop", own.record.container)  # it may be within its grace
             old = await own.start(own.require(own.record.container), main)
             own.save(pid=old.pid or own.record.pid)
+            await _await_return(own, old, pending, main)
         await own.factory.network.set_up(own.record.container)
+        has_worked = True
     except OSError as error:
         main.say(f"the update was not taken back: {error}")
-        return False
-    finally:
-        if not main.ended.is_set():  # else the unit's stop discards it
-            own.save(update=None)
-    return True
+        has_worked = False
+    if not main.ended.is_set():  # else the unit's stop discards it
+        own.save(update=None)
+    return has_worked
 
 
 def retire_others(own: UnitContainers) -> asyncio.Task[None]:

@@ -43,6 +43,12 @@ def test_a_start_does_not_wait_for_ports_that_are_all_at_loopback(
     assert files.read(text(a={"ports": ports})).planned.specs["shop-a"].ready_ports == ready
 
 
+def test_a_start_waits_for_the_port_of_a_route_and_for_no_other_that_is_exposed(files: Files) -> None:
+    ours = "\nx-flotilla: {a: {listen: [{host: a.example, target: 82}]}}"
+    services = "services: {a: {image: web, expose: [81, 82]}}"
+    assert files.read(services + ours).planned.specs["shop-a"].ready_ports == (82,)
+
+
 def test_a_service_gets_the_image_that_another_one_builds(files: Files) -> None:
     (files.folder / "Dockerfile").write_text("FROM x\n")
     builder = {"image": "own", "build": ".", "pull_policy": "build"}

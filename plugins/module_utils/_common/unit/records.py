@@ -23,6 +23,14 @@ HAS_RUN = "has run to completion"
 KEPT = "stays on machine "
 """Beginning of the reason for a replica that should leave its machine, and has data there that have not moved."""
 MOVING = "waits until its volumes have moved"
+
+
+def lacks_place(machine: str, reason: str) -> bool:
+    """Return :attr:`Unit.has_no_place` for the machine and the reason that the engine has given a unit."""
+    waits = reason.startswith(("waits ", "update waits ", "leaves ", "moves ", HAS_RUN))
+    return reason.startswith(("sticks ", KEPT)) or (bool(reason) and not machine and not waits)
+
+
 """Beginning of the reason for a unit that is stopped for the last copy of its volumes."""
 CANNOT = "cannot "
 """How the reason begins that fleet gives for content which it will not bring to a machine."""
@@ -68,9 +76,7 @@ class Unit(NamedTuple):
 
         One that sticks to a machine that is away or drained, or is kept there, has that machine all the same.
         """
-        waits = self.reason.startswith(("waits ", "update waits ", "leaves ", "moves ", HAS_RUN))
-        sticks = self.reason.startswith(("sticks ", KEPT))
-        return sticks or (bool(self.reason) and not self.machine_id and not waits)
+        return lacks_place(self.machine_id, self.reason)
 
     @property
     def hash(self) -> str:

@@ -11,6 +11,7 @@ import math
 from collections.abc import Callable
 
 from ... import etcd as e
+from ..host.supervisor_fence import skip_draining
 from ..host.systemd import Systemd
 from ..runtime.clock import now, trusted_until
 from ..runtime.state_files import StateFiles
@@ -64,6 +65,7 @@ class Fence:
 
 async def stop_in_time(systemd: Systemd, name: str, grace: float) -> None:
     """Stop a fenced unit before another machine may start it, with SIGKILL when it takes half of the ``grace``."""
+    skip_draining(name)
     stop = asyncio.ensure_future(systemd.stop(name))
     done, _pending = await asyncio.wait([stop], timeout=grace / 2)
     if not done:

@@ -81,6 +81,9 @@ class Keys:
     def endpoints(self, machine: str = "") -> str:
         return f"{self.prefix}endpoints/{machine}"
 
+    def requests(self, machine: str = "") -> str:
+        return f"{self.prefix}requests/{machine}"
+
     def network(self, application: str = "") -> str:
         return f"{self.prefix}network/{application}"
 
@@ -106,6 +109,6 @@ class Keys:
         if kind in OF_MACHINES:
             machine, _slash, name = rest.partition("/")
             return kind, machine, name
-        if kind in ("presence", "member", "drain", "peer", "endpoints"):
+        if kind in ("presence", "member", "drain", "peer", "endpoints", "requests"):
             return kind, rest, ""
         return kind, "", rest

@@ -169,7 +169,9 @@ class Run:
             await self._stop(step)
 
     async def _stop(self, names: Sequence[str]) -> None:
-        seconds = STOP_SECONDS + max((one.stop_timeout for one in self.deployment.services), default=0)
+        seconds = STOP_SECONDS + max(
+            (one.drain_timeout + one.stop_timeout for one in self.deployment.services), default=0
+        )
         await self._set_state(names, LOADED)
         if not await self.wait_until(lambda: not list_running(self.image, names), seconds):
             name = list_running(self.image, names)[0]

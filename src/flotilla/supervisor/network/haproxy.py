@@ -12,12 +12,12 @@ from dataclasses import dataclass, field, replace
 
 from ...common.network import NO_OPTIONS, RELAY_ADDRESS, Route, RouteOptions, access_log, has_metadata, title
 from ...spec.proxy import HTTP, HTTPS
-from . import route_rules
+from . import holding, route_rules
 from .checks import is_route
 from .view import View
 
 DIRECTORY = "/run/flotilla-network"
-ADMIN_SOCKET = f"{DIRECTORY}/haproxy.sock"
+ADMIN_SOCKET, MASTER_SOCKET = f"{DIRECTORY}/haproxy.sock", f"{DIRECTORY}/haproxy-master.sock"
 CHALLENGES = "{ path_beg /.well-known/acme-challenge/ }"
 # what all browsers of the last years can; TLS 1.3 has no others
 TLS = "strict-sni alpn h2,http/1.1 ssl-min-ver TLSv1.2 ciphers ECDHE+AESGCM:ECDHE+CHACHA20"
@@ -104,6 +104,8 @@ class Configuration:
     :ivar pages: the text of each file that the lines name, by its path
     :ivar protocols: the options by which each backend's servers are spoken to
     :ivar sticky: the backends whose servers have cookies
+    :ivar holding: the port of the replicas of each backend whose requests can wait
+    :ivar held: those of these backends whose requests wait now, which changes without a reload
     """
 
     lines: tuple[str, ...] = ()
@@ -112,6 +114,8 @@ class Configuration:
     pages: Mapping[str, str] = field(default_factory=dict)
     protocols: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     sticky: frozenset[str] = frozenset()
+    holding: Mapping[str, int] = field(default_factory=dict)
+    held: frozenset[str] = frozenset()
 
     def server_options(self, backend: str) -> str:
         """Return the options of each server of a backend."""
@@ -124,6 +128,8 @@ class Configuration:
             options = self.server_options(name)
             lines += [f"backend {name}", *own]
             lines += [f"server {server_name(one)} {one} {options}" for one in sorted(self.servers[name])]
+            if name in self.holding:
+                lines.append(holding.describe_server(self.holding[name], options, name in self.held))
         return "".join(f"{line}\n" for line in lines)
 
 
@@ -181,7 +187,7 @@ def _servers(view: View, route: Route) -> frozenset[str]:
     """The service's own replicas, and whatever else is announced under its name, such as a user's own units."""
     route = _resolved(view, route)
     own = {_place(one.address, route.target) for one in view.ready(route.service)}
-    units = {one.unit for one in view.ready(route.service)}
+    units = {one.unit for one in view.containers(route.service)}
     announced = (one for one in view.announced if one.service == route.announced and one.unit not in units)
     return frozenset(
         own
@@ -409,6 +415,22 @@ def _user_lists(routes: Iterable[Route]) -> Iterator[str]:
         yield from (f"user {user} password '{hashed}'" for user, hashed in sorted(users.items()))
 
 
+def _with_holding(made: Configuration, view: View, backends: Mapping[str, Served]) -> Configuration:
+    """Return a configuration in which HTTP requests wait for the services of applications."""
+    resolved = ((name, _resolved(view, route)) for name, (_application, route) in backends.items())
+    routes = {name: one for name, one in resolved if one.mode == "http" and one.service in view.services}
+    rules = {
+        name: (*made.backends[name], *holding.list_rules(view.services[one.service])) for name, one in routes.items()
+    }
+    return replace(
+        made,
+        lines=(*made.lines, *holding.list_sections(view.settings)) if routes else made.lines,
+        backends={**made.backends, **rules},
+        holding={name: one.target for name, one in routes.items()},
+        held=frozenset(name for name, one in routes.items() if one.service in view.awaited and not made.servers[name]),
+    )
+
+
 def configuration(view: View, served: Sequence[Served], has_ipv6: bool, secret: str = "") -> Configuration:
     """Return the configuration for routes that :func:`select` has chosen; an empty one for none.
 
@@ -431,7 +453,7 @@ def configuration(view: View, served: Sequence[Served], has_ipv6: bool, secret: 
     ]
     guarded = [route for route in routes if route.options.guards]
     exact = {_backend_name(*one) for one in served if one[1].path and _needs_exact_path(one[1], guarded)}
-    return Configuration(
+    made = Configuration(
         (*_HEAD, *_user_lists(routes), *frontends, *relays) if served or relays else (),
         {
             name: (
@@ -446,3 +468,4 @@ def configuration(view: View, served: Sequence[Served], has_ipv6: bool, secret: 
         {name: tuple(route_rules.list_server_options(route)) for name, (_application, route) in backends.items()},
         frozenset(name for name, (_application, route) in backends.items() if route.options.sticky),
     )
+    return _with_holding(made, view, backends)

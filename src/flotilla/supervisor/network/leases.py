@@ -52,6 +52,16 @@ class Lease:
         return "/" not in self.key
 
     @property
+    def run(self) -> str:
+        """Differs for each start of a container."""
+        return f"{self.container[:12]}/{self.pid}"
+
+    @property
+    def is_draining(self) -> bool:
+        """Whether it is a replica that is about to be stopped, and may still be answering requests."""
+        return bool(self.unit) and self.state == STOPPING and self.up and not self.unhealthy
+
+    @property
     def state(self) -> str:
         """As in an endpoint; "" if the lease stands for no container that runs or is about to."""
         if not self.pid:
@@ -99,7 +109,12 @@ def endpoints(leases: Iterable[Lease], machine_address: str) -> tuple[Endpoint, 
     """Return the endpoints of the containers that can have connections."""
     return tuple(
         Endpoint(
-            lease.key if lease.has_address else machine_address, lease.service, lease.unit, lease.names, lease.state
+            lease.key if lease.has_address else machine_address,
+            lease.service,
+            lease.unit,
+            lease.names,
+            lease.state,
+            lease.run if lease.is_draining else "",
         )
         for lease in sorted(leases, key=lambda one: one.key)
         if lease.state and not lease.key.startswith("none/")

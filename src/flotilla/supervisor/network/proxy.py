@@ -9,9 +9,11 @@ import asyncio
 import csv
 import hashlib
 import os
+import re
 import shutil
 import socket
 import ssl
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
@@ -21,8 +23,8 @@ from ...common.atomic_file import write_atomic
 from ...common.network import CERTIFICATES, Route, certificate_file
 from ...common.releases import certificates_group
 from ...fleetd.cluster.files import Cipher, File, FileError
-from . import haproxy
-from .haproxy import ADMIN_SOCKET, Configuration, Served, server_name
+from . import haproxy, holding
+from .haproxy import ADMIN_SOCKET, MASTER_SOCKET, Configuration, Served, server_name
 from .system import CommandError, run
 from .udp_relay import HAS_IPV6, UdpRelay
 from .view import View
@@ -82,15 +84,50 @@ def _bind_error(address: str, port: int) -> str:
     return ""
 
 
-async def ask(command: str) -> str:
+async def ask(command: str, of_master: bool = False) -> str:
     """Return HAProxy's answer to a command of its management guide, section 9.3. Raises OSError."""
     async with asyncio.timeout(RELOAD_SECONDS):
-        reader, writer = await asyncio.open_unix_connection(ADMIN_SOCKET)
+        reader, writer = await asyncio.open_unix_connection(MASTER_SOCKET if of_master else ADMIN_SOCKET)
         try:
             writer.write(f"{command}\n".encode())
+            if of_master:  # which waits for further commands
+                writer.write_eof()
             return (await reader.read()).decode(errors="replace")
         finally:
             writer.close()
+
+
+async def _list_workers() -> list[str]:
+    """Return the prefix by which the master passes a command to each worker, also to those that were replaced."""
+    async with asyncio.timeout(RELOAD_SECONDS):
+        while True:
+            try:
+                with suppress(ConnectionError):  # the master starts anew for a reload, and once more after it
+                    listed = await ask("show proc", of_master=True)
+                    if workers := re.findall(r"^([0-9]+) +worker ", listed, re.MULTILINE):
+                        return [f"@!{pid} " for pid in workers]
+            except FileNotFoundError:  # HAProxy has run since before it had this socket
+                return [""]
+            await asyncio.sleep(0.02)
+
+
+async def list_busy_servers() -> set[str]:
+    """Return ``ADDRESS:PORT`` of the servers that are answering HTTP requests. Raises OSError.
+
+    A WebSocket is no request: it would never end by itself.
+    """
+    busy: set[str] = set()
+    for prefix in await _list_workers() if FILE.exists() else ():
+        table = await ask(f"{prefix}show table {holding.TABLE}", bool(prefix))
+        upgraded = Counter({key: int(count) for key, count in re.findall(r" key=(\S+) .* conn_cur=([0-9]+)", table)})
+        if not (listed := await ask(f"{prefix}show stat -1 4 -1", bool(prefix))):
+            raise OSError("HAProxy is being reloaded")
+        sessions = Counter[str]()
+        for row in csv.DictReader(listed.splitlines()):  # of a worker that has ended, there is only an error
+            if row.get("mode") == "http":
+                sessions[row["addr"]] += int(row["scur"])
+        busy.update(sessions - upgraded)
+    return busy
 
 
 async def _running_version() -> str:
@@ -197,7 +234,7 @@ class Proxy:
         served = [one for one in served if one[1].protocol == "tcp"]
         wanted = haproxy.configuration(view, served, os.path.exists(HAS_IPV6), _read_cookie_secret())
         lists = self._certificates(served)
-        version = hashlib.sha256(repr((wanted.lines, wanted.backends, lists)).encode()).hexdigest()[:16]
+        version = hashlib.sha256(repr((wanted.lines, wanted.backends, wanted.holding, lists)).encode()).hexdigest()[:16]
         running = frozenset(
             one.address for _name, route in served if not route.is_forwarded for one in view.containers(route.service)
         )
@@ -229,6 +266,9 @@ class Proxy:
                 return False
             raise
         new.replace(FILE)
+        if await _running_version():
+            with suppress(OSError):  # a master that is still starting anew would ignore the signal
+                await _list_workers()
         await run("systemctl", "reload-or-restart", UNIT)
         try:
             async with asyncio.timeout(RELOAD_SECONDS):
@@ -240,8 +280,13 @@ class Proxy:
 
     async def _set_servers(self, view: View, wanted: Configuration, running: frozenset[str]) -> None:
         """Change the servers without a reload, which would leave a process behind for each lasting connection."""
-        rows = csv.DictReader((await ask("show stat -1 4 -1")).splitlines())  # of all backends, the servers alone
-        present = {(row["# pxname"], row["addr"]): row["status"] for row in rows if row["# pxname"] in wanted.servers}
+        rows = [*csv.DictReader((await ask("show stat -1 4 -1")).splitlines())]  # of all backends, the servers alone
+        own = (row for row in rows if row["# pxname"] in wanted.servers and row["svname"] != holding.SERVER)
+        present = {(row["# pxname"], row["addr"]): row["status"] for row in own}
+        held = {row["# pxname"] for row in rows if row["svname"] == holding.SERVER and row["status"] != "MAINT"}
+        # in this order, so that a request either finds a server or waits
+        for backend in sorted(wanted.held - held):
+            await ask(f"set server {backend}/{holding.SERVER} state ready")
         for backend, places in wanted.servers.items():
             for place in sorted(places):
                 name = f"{backend}/{server_name(place)}"
@@ -255,6 +300,8 @@ class Proxy:
                         await ask(f"enable dynamic-cookie backend {backend}")
                 if present.get((backend, place), "MAINT").startswith("MAINT"):
                     await ask(f"enable health {name}; set server {name} state ready; set server {name} health up")
+        for backend in sorted(held - wanted.held):
+            await ask(f"set server {backend}/{holding.SERVER} state maint")
         for backend, place in present:
             if place not in wanted.servers.get(backend, ()):
                 name, address = f"{backend}/{server_name(place)}", place.rpartition(":")[0]

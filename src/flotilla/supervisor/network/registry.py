@@ -22,7 +22,7 @@ from pathlib import Path
 from ... import etcd as e
 from ...common.atomic_file import write_atomic
 from ...common.config import Config, ConfigError, logins
-from ...common.network import ApplicationNetwork, Endpoints, NetworkSettings, Peer
+from ...common.network import ApplicationNetwork, DrainReport, Endpoints, NetworkSettings, Peer
 from ...common.unit.faults import NETWORK
 from ...fleetd.cluster import services
 from ...fleetd.cluster.keys import Keys
@@ -82,8 +82,10 @@ class Registry:
         """Set while the copy follows etcd."""
         self.watches_files = asyncio.Event()
         """To be set once files matter; every large file of the cluster then passes through here."""
+        self.on_report: Callable[[], None] = lambda: None
+        """Is called in place of ``changed`` for machines' reports on draining, as no view depends on them."""
         self._prefixes = [
-            *map(keys.all, ("peer", "endpoints", "network", "presence", "announce")),
+            *map(keys.all, ("peer", "endpoints", "network", "presence", "announce", "requests")),
             keys.metadata(machine),
         ]
         self._kvs: dict[str, e.KV] = {}
@@ -91,6 +93,7 @@ class Registry:
         """For each prefix, the revision of etcd up to which all changes are in the copy."""
         self._failed = asyncio.Event()
         self._published: Endpoints | None = None
+        self._reported: DrainReport | None = None
         self._is_confirmed = False
         """Whether the copy has shown what was published, so that a difference from now on is somebody else's work."""
 
@@ -117,6 +120,10 @@ class Registry:
         found = decode_all(Peer, self.keys.peer(), self._kvs.values())
         return {machine: peer for machine, peer in found.items() if checks.is_peer(peer, settings)}
 
+    def list_reports(self) -> dict[str, DrainReport]:
+        """Return what each machine says of draining containers."""
+        return decode_all(DrainReport, self.keys.requests(), self._kvs.values())
+
     def _metadata(self) -> dict[str, str]:
         own, prefix, metadata = self._kvs.get(self.keys.presence(self._machine)), self.keys.metadata(self._machine), {}
         # the engine reports a damaged record
@@ -136,14 +143,15 @@ class Registry:
         peers = self.peers(view.settings)
         applications = checks.applications(decode_all(ApplicationNetwork, keys.network(), kvs))
         known = set(map(keys.endpoints, view.endpoints))
-        endpoints = {
-            machine: checks.endpoints(one.endpoints, peers[machine])
+        others = {
+            machine: one
             for machine, one in decode_all(
                 Endpoints, keys.endpoints(), (kv for kv in kvs if kv.key not in known)
             ).items()
             # a machine that has returned is present before it has said that its containers are gone
             if machine in peers and one.boot_id in ("", boots.get(machine, one.boot_id))
         }
+        endpoints = {machine: checks.endpoints(one.endpoints, peers[machine]) for machine, one in others.items()}
         announced = (services.decode(keys, kv) for kv in self._below(keys.all("announce")))
         is_present = self._machine in present
         return replace(
@@ -153,6 +161,7 @@ class Registry:
             cut_off=frozenset(machine for machine, (_boot, is_cut_off) in present.items() if is_cut_off),
             applications=applications if is_present else {**view.applications, **applications},
             endpoints={**endpoints, **view.endpoints},
+            awaited_replicas=tuple(one for machine in present if machine in others for one in others[machine].awaited),
             announced=tuple(one for one in announced if one and checks.is_address(one.address)),
             metadata=self._metadata() if is_present else view.metadata,
         )
@@ -186,7 +195,7 @@ class Registry:
                 else:
                     self._kvs.pop(change.key, None)
             if changes:
-                self._changed()
+                (self.on_report if prefix == self.keys.requests() else self._changed)()
 
     async def _watch_files(self) -> None:
         await self.watches_files.wait()
@@ -199,7 +208,7 @@ class Registry:
     async def _follow(self) -> None:
         self._revisions.clear()  # etcd may have been restored to an earlier revision
         self._failed.clear()
-        self._published = None
+        self._published = self._reported = None
         revision = await self.read()
         self.is_current.set()
         works = [
@@ -254,6 +263,13 @@ class Registry:
             self._published, self._is_confirmed = endpoints, False
         self._is_confirmed = self._is_confirmed or self._holds(key, endpoints)
         return is_due
+
+    async def report(self, report: DrainReport) -> None:
+        """Store this machine's report on draining containers, or remove an empty one. Raises EtcdError."""
+        key, is_empty = self.keys.requests(self._machine), report == DrainReport()
+        if self._reported != report and (self._reported or key in self._kvs or not is_empty):
+            await self.etcd().txn([], [e.op_delete(key) if is_empty else e.op_put(key, encode_record(report))])
+        self._reported = report
 
     async def register(self, settings: NetworkSettings, own: Peer) -> Peer:
         """Store this machine's peer with a subnet that no other machine has, and return it. Raises EtcdError, OSError.

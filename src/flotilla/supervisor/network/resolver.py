@@ -27,6 +27,7 @@ import dns.rrset
 from ...common.network import Endpoint
 from ...fleetd.runtime.rate_limit import RateLimit
 from . import names, queries
+from .holding import HeldQueries
 from .view import View
 
 log = logging.getLogger(__name__)
@@ -86,6 +87,14 @@ def answer(view: View, source: str, query: dns.message.Message) -> dns.message.M
         return service.dns or machine_settings("nameserver") or ["127.0.0.1"]
     response.flags |= dns.flags.AA
     return response
+
+
+def _answer_proxy(query: dns.message.Message, address: str | None) -> bytes:
+    if address is None:
+        return b""
+    response = dns.message.make_response(query)
+    response.answer.append(dns.rrset.from_text(query.question[0].name, 0, "IN", "A", address))
+    return response.to_wire()
 
 
 async def _ask(server: str, data: bytes, over_tcp: bool) -> bytes:
@@ -151,8 +160,8 @@ def _start(work: Coroutine[None, None, None], tasks: set[asyncio.Task[None]]) ->
 class Resolver:
     """``view`` returns what is known now."""
 
-    def __init__(self, view: Callable[[], View]) -> None:
-        self._view = view
+    def __init__(self, view: Callable[[], View], held: HeldQueries | None = None) -> None:
+        self._view, self._held = view, held
         self._budgets = defaultdict[str, _Budget](_Budget)
 
     def _find_budget(self, source: str) -> _Budget:
@@ -167,6 +176,8 @@ class Resolver:
             return error.response
         try:
             query = dns.message.from_wire(data)
+            if self._held and (held := self._held.read(source, str(query.question[0].name))):
+                return _answer_proxy(query, await self._held.await_replica(held))
             response = answer(self._view(), source, query)
             if not isinstance(response, dns.message.Message):
                 if forwarded := await forward(response, data, over_tcp):

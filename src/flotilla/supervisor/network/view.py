@@ -13,6 +13,7 @@ from ...common.network import (
     READY,
     STARTING,
     ApplicationNetwork,
+    AwaitedReplica,
     Endpoint,
     NetworkService,
     NetworkSettings,
@@ -35,6 +36,8 @@ class View:
     :ivar endpoints: by machine id
     :ivar metadata: of this machine
     :ivar etcd_hosts: addresses of etcd's members, which need not be machines
+    :ivar awaited_replicas: of this machine and of those that are present
+    :ivar awaited: those of their services that have no healthy replica
     """
 
     settings: NetworkSettings
@@ -49,6 +52,7 @@ class View:
     cut_off: frozenset[str] = frozenset()
     silent: frozenset[str] = frozenset()
     awaited: frozenset[str] = frozenset()
+    awaited_replicas: tuple[AwaitedReplica, ...] = ()
     _names: dict[str, dict[str, list[NetworkService]]] = field(default_factory=dict, compare=False, init=False)
 
     @cached_property
@@ -84,6 +88,7 @@ class View:
             for endpoint in endpoints
         ]
         placed = {endpoint.unit for is_present, endpoint in found if is_present}
+        placed.update(one.unit for one in self.awaited_replicas)
         by_service: dict[str, list[tuple[bool, Endpoint]]] = {}
         for is_present, endpoint in found:
             if is_present or endpoint.unit not in placed:
