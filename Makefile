@@ -200,7 +200,7 @@ test-volumes: venv base ## volumes that move, are lost, copied and taken over; s
 	$(BIN)/pytest -v -rP tests/volumes
 
 .PHONY: test-healing
-test-healing: venv apt-lists base ## sick machines, replicas that fail, routes' keys, DNS challenges and floating addresses: about half an hour
+test-healing: venv apt-lists base ## sick machines, replicas that fail, routes' keys, requests in deployments, DNS challenges and floating addresses: about forty minutes
 	$(BIN)/pytest -v -rP tests/healing
 
 .PHONY: bench-healing

@@ -14,7 +14,7 @@ import shutil
 import socket
 import ssl
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
@@ -128,6 +128,12 @@ async def list_busy_servers() -> set[str]:
                 sessions[row["addr"]] += int(row["scur"])
         busy.update(sessions - upgraded)
     return busy
+
+
+async def _switch_holding(backends: Iterable[str], state: str) -> None:
+    """Have the requests of backends wait with the state "ready", and no longer with "maint". Raises OSError."""
+    for backend in sorted(backends):
+        await ask(f"set server {backend}/{holding.SERVER} state {state}")
 
 
 async def _running_version() -> str:
@@ -285,8 +291,7 @@ class Proxy:
         present = {(row["# pxname"], row["addr"]): row["status"] for row in own}
         held = {row["# pxname"] for row in rows if row["svname"] == holding.SERVER and row["status"] != "MAINT"}
         # in this order, so that a request either finds a server or waits
-        for backend in sorted(wanted.held - held):
-            await ask(f"set server {backend}/{holding.SERVER} state ready")
+        await _switch_holding(wanted.held - held, "ready")
         for backend, places in wanted.servers.items():
             for place in sorted(places):
                 name = f"{backend}/{server_name(place)}"
@@ -300,8 +305,7 @@ class Proxy:
                         await ask(f"enable dynamic-cookie backend {backend}")
                 if present.get((backend, place), "MAINT").startswith("MAINT"):
                     await ask(f"enable health {name}; set server {name} state ready; set server {name} health up")
-        for backend in sorted(held - wanted.held):
-            await ask(f"set server {backend}/{holding.SERVER} state maint")
+        await _switch_holding(held - wanted.held, "maint")
         for backend, place in present:
             if place not in wanted.servers.get(backend, ()):
                 name, address = f"{backend}/{server_name(place)}", place.rpartition(":")[0]
