@@ -26,6 +26,7 @@ from ...src.flotilla.deploy import operations
 from ...src.flotilla.deploy.application import Application
 from ...src.flotilla.deploy.apply import Options, Outcome, apply
 from ...src.flotilla.deploy.follow import Observer
+from ...src.flotilla.deploy.reachability import Verdict, list_advice
 from ...src.flotilla.deploy.sources import Sources
 from ...src.flotilla.plan.release import ReleasePlan, differs
 from ...src.flotilla.plan.render.replica import build_spec
@@ -162,7 +163,8 @@ class ActionModule(ActionBase):
         )
         try:
             with progress(self._task, variables):
-                result |= self._result(self._deploy(asked, variables, Cluster(transport)), variables)
+                outcome = self._deploy(asked, variables, cluster := Cluster(transport))
+                result |= self._result(outcome, outcome.try_addresses(cluster, bool(self._task.check_mode)), variables)
         except UnreachableError as error:
             return {**result, "failed": asked["unavailable"] == "fail", "unavailable": True, "msg": str(error)}
         except (CtlError, OSError) as error:
@@ -196,7 +198,7 @@ class ActionModule(ActionBase):
             return operations.remove(cluster, cluster.state(application.name), options, Observer())
         return apply(application, cluster, options, Observer())
 
-    def _result(self, outcome: Outcome, variables: Values) -> dict[str, t.Any]:
+    def _result(self, outcome: Outcome, verdicts: t.Sequence[Verdict], variables: Values) -> dict[str, t.Any]:
         status = outcome.status or outcome.before.application.current
         misspelt = _variables.misspelt(variables, ["service"]) if "service_list" in variables else []
         return {
@@ -204,7 +206,12 @@ class ActionModule(ActionBase):
             "name": outcome.before.application.name,
             "release": status.number if status and not outcome.plan.release.removes else 0,
             "changes": [dataclasses.asdict(change) for change in outcome.plan.changes],
-            "addresses": list(outcome.plan.release.addresses),
-            "warnings": [*outcome.plan.warnings, *misspelt, *filter(None, [outcome.describe_clone()])],
+            "addresses": [{**dataclasses.asdict(one), "advice": list(one.advice)} for one in verdicts],
+            "warnings": [
+                *outcome.plan.warnings,
+                *misspelt,
+                *filter(None, [outcome.describe_clone()]),
+                *list_advice(verdicts),
+            ],
             **({"diff": diff_of(outcome)} if self._task.diff else {}),
         }

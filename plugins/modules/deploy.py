@@ -172,11 +172,19 @@ changes:
   elements: dict
   sample: [{service: shop-web, action: update, detail: image}]
 addresses:
-  description: Where services answer behind proxies, a sentence each.
+  description:
+    - Each port and host name, with C(service), C(url), C(answers), C(message) and C(advice).
+    - C(answers) tells whether connections from other machines have reached the service, and is null if that is not
+      known, as in check mode. An address that does not answer is a warning, and does not fail the task.
   returned: success
   type: list
-  elements: str
-  sample: [shop-web answers at https://shop.example]
+  elements: dict
+  sample:
+    - service: shop-web
+      url: 192.0.2.11:8080
+      answers: true
+      message: shop-web answers at 192.0.2.11:8080 (tried on all 3 machines)
+      advice: []
 unavailable:
   description: That the host's fleetd did not answer, so that another machine may do better.
   returned: if that is so

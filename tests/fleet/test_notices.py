@@ -169,32 +169,34 @@ def test_a_problem_is_told_when_it_lasts_and_over_when_it_stays_away() -> None:
     # seen now and then for 200 s, as a unit that is up in between, and then no more
     for moment in range(0, 400, 10):
         seen = n.observe(seen, [problem] if moment <= 200 and moment % 50 == 0 else [], moment, 1000 + moment)
-        told += [moment] if n.due(seen, moment) else []
+        told += [moment] if n.due(seen) else []
     assert (told[0], told[-1]) == (100, 280)
     seen = n.observe({}, [problem], 0, 1000)
-    assert n.due(seen, 100) == (replace(problem, text="it ends?[2J", since=1000),)
+    assert n.due(n.observe(seen, [], 80, 1080)) == n.due(n.observe(seen, [problem], 80, 1080)) == ()
+    seen = n.observe(n.observe(seen, [problem], 50, 1050), [problem], 100, 1100)
+    assert n.due(seen) == (replace(problem, text="it ends?[2J", since=1000),)
 
 
 def test_another_engine_goes_on_with_what_was_told() -> None:
     old = n.Notice("unit", "u", "old", since=7)
     seen = n.remembered([old], 0)
     seen = n.observe(seen, [n.Notice("unit", "u", "new", lasts=600)], 10, 1000)
-    assert [(notice.text, notice.since) for notice in n.due(seen, 10)] == [("new", 7)]
+    assert [(notice.text, notice.since) for notice in n.due(seen)] == [("new", 7)]
 
 
 def test_nobody_knows_whether_warnings_of_an_absent_machine_are_over() -> None:
     seen = n.remembered([n.Notice("machine", "a disk", "full", machine=A)], 0)
     for moment in range(10, 500, 10):
         seen = n.observe(seen, [], moment, 0, away=[A])
-    assert n.due(seen, 500)
+    assert n.due(seen)
     assert not n.observe(seen, [], 500 + n.OVER, 0)
 
 
 def test_a_machine_that_is_back_is_not_to_be_drained() -> None:
     (gone,) = n.of_machines({A: "one/10.0.0.1"}, Image(KEYS, ()))
-    seen = n.observe({}, [gone], 0, 0)
-    assert [notice.key for notice in n.due(seen, n.LATER, [B])] == [gone.key]
-    assert n.due(seen, n.LATER, [A, B]) == ()
+    seen = {gone.key: n.Seen(gone, 0, n.LATER)}
+    assert [notice.key for notice in n.due(seen, [B])] == [gone.key]
+    assert n.due(seen, [A, B]) == ()
 
 
 async def test_a_member_of_etcd_that_is_no_machine_is_heard_and_gets_no_units() -> None:

@@ -14,6 +14,7 @@ from types import MappingProxyType
 from typing import Any, get_args
 
 from . import codec, data_calls
+from .connections import Attempt, Firewall, Result
 from .machine_requests import (
     CHECK,
     COPY,
@@ -136,6 +137,43 @@ class ReportNetwork(Call[NetworkReport]):
     name = "report-network"
     seconds = LOOK_SECONDS
     empty = NO_REPORT
+    by_fleetd = True
+    blocking_faults = ()
+
+
+@dataclass(frozen=True)
+class Connect(Call[tuple[Result, ...]]):
+    """Make those of these attempts that are the machine's own, all at once."""
+
+    name = "connect"
+    seconds = QUICK_SECONDS
+    empty = ()
+    by_fleetd = True
+    blocking_faults = ()
+
+    attempts: tuple[Attempt, ...]
+
+
+@dataclass(frozen=True)
+class ListPorts(Call[Mapping[str, tuple[int, ...]]]):
+    """Return the TCP ports at which a container of each of these services listens, other than on loopback."""
+
+    name = "list-ports"
+    seconds = QUICK_SECONDS
+    empty = _NOTHING
+    by_fleetd = True
+    blocking_faults = ()
+
+    services: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class IdentifyFirewall(Call[Firewall]):
+    """Return which firewall the host has of its own."""
+
+    name = "identify-firewall"
+    seconds = QUICK_SECONDS
+    empty = Firewall()
     by_fleetd = True
     blocking_faults = ()
 

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from ipaddress import IPv4Network
+from typing import Optional
 
 from . import codec
 
@@ -289,12 +290,16 @@ NO_NETWORK = ApplicationNetwork()
 
 @dataclass(frozen=True)
 class Link:
-    """The way from one machine to another. ``mtu`` is the largest packet that was answered, 0 if none was."""
+    """The way from one machine to another. ``mtu`` is the largest packet that was answered, 0 if none was.
+
+    :ivar reaches_containers: whether one of the other machine's containers answers a ping; None if none was tried
+    """
 
     machine: str
     name: str
     mtu: int = 0
     milliseconds: float = 0.0
+    reaches_containers: Optional[bool] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
 
     @property
     def problem(self) -> str:
@@ -312,6 +317,7 @@ class NetworkReport:
     :ivar errors: what it cannot do, a sentence each
     :ivar route_errors: for each application, why routes of it are not served
     :ivar links: to the other machines that are present
+    :ivar reaches_containers: whether one of its own answers a ping, of those that the other machines try
     """
 
     errors: tuple[str, ...] = ()
@@ -321,6 +327,7 @@ class NetworkReport:
     encrypted: bool = False
     links: tuple[Link, ...] = ()
     endpoints: tuple[Endpoint, ...] = ()
+    reaches_containers: bool = False
 
     def problems(self) -> list[str]:
         """Return what is wrong with the machine's part of the network, each as the words that follow its name."""

@@ -116,7 +116,6 @@ class Release:
     :ivar files: names of the files that it needs, with their versions
     :ivar labels: metadata keys of machines that have its built images
     :ivar volumes: names of the volumes that belong to the application alone
-    :ivar addresses: where its services answer, a sentence each
     :ivar timeout: seconds that may pass until the next replica is up
     :ivar monitor: seconds for which replicas must keep running once all are up
     :ivar replaced: replicas that get a new version; one failure while monitoring rolls the release back
@@ -133,6 +132,8 @@ class Release:
     :ivar seed: for the first release of a clone, the volumes to fill before any unit starts
     """
 
+    RETIRED_KEYS = ("addresses",)
+
     units: tuple[ReleaseUnit, ...] = ()
     undo: tuple[ReleaseUnit, ...] = ()
     description: str = ""
@@ -140,7 +141,6 @@ class Release:
     files: tuple[str, ...] = ()
     labels: tuple[str, ...] = ()
     volumes: tuple[str, ...] = ()
-    addresses: tuple[str, ...] = ()
     timeout: int = 300
     monitor: int = 0
     replaced: tuple[str, ...] = ()

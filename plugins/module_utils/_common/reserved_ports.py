@@ -15,3 +15,5 @@ NETWORK_PROBE = "flotilla-probe"
 FLEET_LOCK_PORT = 61981
 #: How the label of a floating address ends. It is none of the host's own, although the host has it for now.
 FLOATING_LABEL = ":float"
+#: Where keepalived advertises. VRRP's own group would mix it with the network's routers, which may have the same id.
+VRRP_GROUP = "224.0.0.218"

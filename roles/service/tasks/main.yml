@@ -22,7 +22,7 @@
 
 - name: Show the services' addresses
   ansible.builtin.debug:
-    msg: "{{ __service_result.addresses }}"
+    msg: "{{ __service_result.addresses | map(attribute='message') }}"
   run_once: true
   when:
     - __service_result.addresses | length > 0

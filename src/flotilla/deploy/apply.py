@@ -34,6 +34,7 @@ from .build import Builder
 from .errors import RefusedError
 from .follow import Observer, await_network, await_standby, check_unlocked, fetch_plan, follow, local_author, submit
 from .image_supply import ImageOptions, ImageSupply, make_inspection
+from .reachability import Verdict, list_untried, try_addresses
 from .takeover import taking_over
 
 
@@ -88,6 +89,11 @@ class Outcome:
     @property
     def changed(self) -> bool:
         return bool(self.plan.changes or self.other_changes)
+
+    def try_addresses(self, cluster: Cluster, dry_run: bool) -> list[Verdict]:
+        """Return what is known of each address of the application, once machines have tried it."""
+        release = self.plan.release
+        return list_untried(release, self.before) if dry_run else try_addresses(cluster, release, self.before)
 
     def describe_clone(self) -> str:
         """Return what a user has to know of a clone; "" for any other application."""

@@ -11,26 +11,29 @@ import json
 import os
 import socket
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError, RejectedError, UnreachableError
 from ..common import codec
+from ..common.connections import Firewall
 from ..common.machine_calls import ReportNetwork, decode_results
 from ..common.machine_requests import MachineReport
-from ..common.network import ApplicationNetwork
+from ..common.network import BRIDGE, MESH, ApplicationNetwork
 from ..common.releases import DEPLOYED, MONITORING, Application, ReleaseStatus
 from ..common.unit.faults import NETWORK
 from ..common.volumes import STANDBY_RETRY
 from ..plan.release import ReleasePlan
 from ..spec.request import REQUEST_MAX, ReleaseRequest
 from .errors import RefusedError, ReleaseFailedError
+from .reachability import identify_firewalls
 
 #: Seconds for which the cluster may be unreachable while a release is followed, as when a leader has died.
 PATIENCE = 60.0
 #: Seconds for which units may be down after their volumes have got snapshots.
 START_SECONDS = 300.0
+_NAMED = 5  # machines in one sentence
 
 
 class Observer:
@@ -139,12 +142,7 @@ def follow(cluster: Cluster, history: Application, number: int, observer: Observ
 
 def network_errors(application: str, network: ApplicationNetwork, reports: Sequence[MachineReport]) -> Iterator[str]:
     """Yield why machines do not lead to an application's replicas. One that does not answer is no fault of it."""
-    services = {service.name for service in network.services}
-    hosting = {
-        one.machine
-        for one in reports
-        if any(endpoint.service in services for endpoint in one.get(ReportNetwork).endpoints)
-    }
+    hosting = _find_hosting(network, reports)
     for report in reports:
         own = report.get(ReportNetwork)
         if network.routes or report.machine in hosting:
@@ -154,13 +152,51 @@ def network_errors(application: str, network: ApplicationNetwork, reports: Seque
             )
 
 
+def find_unreached(reports: Sequence[MachineReport]) -> dict[str, list[str]]:
+    """Map the id of each machine whose containers answer only itself to the names of the machines that they do not."""
+    answering = {one.machine for one in reports if one.get(ReportNetwork).reaches_containers}
+    found: dict[str, list[str]] = {}
+    for report in reports:
+        for link in report.get(ReportNetwork).links:
+            if link.reaches_containers is False and link.machine in answering:
+                found.setdefault(link.machine, []).append(report.name)
+    return found
+
+
+def explain_unreached(cluster: Cluster, reports: Sequence[MachineReport], machines: Collection[str]) -> list[str]:
+    """Return a sentence for each machine with one of these ids whose tunnels answer, but not its containers."""
+    unreached = {machine: names for machine, names in find_unreached(reports).items() if machine in machines}
+    firewalls = identify_firewalls(cluster, list(unreached)[:_NAMED])
+    sentences = []
+    for report in (one for one in reports if one.machine in unreached):
+        names, firewall = unreached[report.machine], firewalls.get(report.machine, Firewall()).name
+        sources = ", ".join(names) if len(names) <= _NAMED else f"{len(names)} machines"
+        sentences.append(
+            f"the containers of {report.name} do not answer {sources}, although its tunnels do: have"
+            f" {firewall or 'its firewall'} forward all packets from {MESH} and {BRIDGE}, and look at 'ip rule' there"
+        )
+    return sentences
+
+
+def _find_hosting(network: ApplicationNetwork, reports: Sequence[MachineReport]) -> set[str]:
+    """Return the ids of the machines that have containers of these services."""
+    services = {service.name for service in network.services}
+    return {one.machine for one in reports if any(own.service in services for own in one.get(ReportNetwork).endpoints)}
+
+
 def await_network(cluster: Cluster, application: str) -> None:
     """Return when the names and routes of all machines lead to the replicas that are up now. Raises CtlError."""
     state, reports = cluster.network(application)
     # a few machines that are known to be cut off count like dead ones
     cut_off = {one.id for one in state.machines if NETWORK in one.faults}
     reports = [one for one in reports if one.machine not in cut_off or 2 * len(cut_off) > len(state.machines)]
-    if errors := list(network_errors(application, state.own_network, reports)):
+    errors, hosting = (
+        list(network_errors(application, state.own_network, reports)),
+        _find_hosting(state.own_network, reports),
+    )
+    if state.own_network.routes or len(hosting) > 1:  # else no other machine needs them
+        errors += explain_unreached(cluster, reports, hosting)
+    if errors:
         raise CtlError(f"The replicas are up, but {'; '.join(errors[:3])}")
 
 

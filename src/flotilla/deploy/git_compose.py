@@ -21,6 +21,7 @@ from .apply import Options, apply
 from .build import run_build
 from .errors import RefusedError
 from .follow import Observer
+from .reachability import list_advice
 from .sources import Sources
 
 _VARIABLES_HINT = (
@@ -95,4 +96,6 @@ def deploy_compose(cluster: Cluster, variables: Mapping[str, object], folder: Pa
         author=f"git job on {socket.gethostname()}",
         commit=commit,
     )
-    apply(Application(sources), cluster, options, _Journal())
+    verdicts = apply(Application(sources), cluster, options, _Journal()).try_addresses(cluster, dry_run=False)
+    for line in (*(one.message for one in verdicts), *(f"warning: {text}" for text in list_advice(verdicts))):
+        tell(line)

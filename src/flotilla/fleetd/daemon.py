@@ -297,6 +297,7 @@ class Daemon:
         self.presence.tell_faults(health.faults, "vitals")
         self.presence.tell_recovering(health.recovering)
         self.presence.tell_written(health.written)
+        self.presence.tell_floating(health.floating)
         self.executor.faults = {kind: text for kind, text in health.faults.items() if kind not in health.recovering}
         self._unhealthy = (*health.unhealthy, *health.paused)
         self.agent.stops.note_faults(bool(self.executor.faults))

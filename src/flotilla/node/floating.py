@@ -24,7 +24,7 @@ from ..client.errors import CtlError, UsageError
 from ..client.session import Session, local_machine_id
 from ..common.atomic_file import write_atomic
 from ..common.network import PROXY_DOWN, SETTINGS_FILE
-from ..common.reserved_ports import FLOATING_LABEL
+from ..common.reserved_ports import FLOATING_LABEL, VRRP_GROUP
 from ..common.sd_notify import notify
 from .programs import output, run, warn, without_secrets
 
@@ -33,11 +33,10 @@ COMMAND_SECONDS, AGAIN, RETRY = 120.0, 300.0, 30.0
 #: Seconds for which requests may finish before the address leaves. New clients try again after one second.
 LEAVE_SECONDS = 0.6
 _NO_PROXY = "the proxy of this machine does not answer: see 'journalctl -u flotilla-proxy'"
-# VRRP's own group would mix these advertisements with those of the network's routers, which may have the same id.
 _CONFIGURATION = """\
 global_defs {{
   vrrp_version 3
-  vrrp_mcast_group4 224.0.0.218
+  vrrp_mcast_group4 {group}
   vrrp_garp_master_repeat 2
   vrrp_garp_master_delay 1
   vrrp_garp_master_refresh 10
@@ -137,7 +136,7 @@ def share(address: str) -> NoReturn:
     # with one priority all machines would take the address at the same moment
     priority = 54 + int(link[1].rpartition(".")[2]) % 200
     place = {"interface": link[0], "address": address, "label": link[0][:9] + FLOATING_LABEL}  # 15 characters at most
-    text = _CONFIGURATION.format(down=PROXY_DOWN, id=last or 255, priority=priority, **place)
+    text = _CONFIGURATION.format(down=PROXY_DOWN, group=VRRP_GROUP, id=last or 255, priority=priority, **place)
     write_atomic(file := folder / "keepalived.conf", text, 0o600)
     files = (f"--use-file={file}", f"--pid={folder}/pid", f"--vrrp_pid={folder}/vrrp-pid")
     os.execvp("keepalived", ["keepalived", "--dont-fork", "--vrrp", *files])

@@ -42,7 +42,7 @@ from .claims import compute_claims
 from .data import find_metadata_errors, warn_of_separate_data
 from .errors import Conflict
 from .ownership import Pending
-from .render import files, proxy, replica, units
+from .render import files, replica, units
 from .takeover import Takeover
 from .validation import find_container_name_errors
 from .volumes import VolumePlanner
@@ -280,7 +280,6 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
     resolved = replace(
         resolved, services=[_with_image(service, pins, deployment.name) for service in resolved.services]
     )
-    machine = next((one.address for one in state.machines if one.address and not one.draining), "")
     specs = _build_spec_files(resolved.services, deployment.name)
     base = Release(
         units=tuple(units.units_of(resolved)),
@@ -290,7 +289,6 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
         files=tuple(known.versions.get(file.name, file.name) for file in (*files.files_of(deployment), *specs)),
         labels=tuple(image_label(deployment.name, pin.pinned) for pin in pins.values() if is_kept_name(pin.pinned)),
         volumes=tuple(sorted(_own_volumes(deployment))),
-        addresses=tuple(proxy.addresses(deployment.proxies, machine)),
         timeout=max(
             [
                 policy.timeout,

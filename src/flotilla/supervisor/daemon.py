@@ -4,8 +4,8 @@
 """flotilla-supervisor.service: wires the parts together, and answers requests at its control socket.
 
 A request and its answer are one line of JSON each. ``action`` is ``report``, ``engine``, ``outdated``, ``resources``,
-``firewall``, ``create`` or ``release``. To ``health`` there is a line at each change, for as long as it is read.
-Units use calls.py.
+``firewall``, ``call``, ``create`` or ``release``. To ``health`` there is a line at each change, for as long as it is
+read. Units use calls.py.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ from urllib.parse import urlsplit
 from .. import etcd as e
 from ..common import codec
 from ..common.config import Config, ConfigError, load
+from ..common.machine_calls import decode_request
 from ..common.network import (
     PROXY_DOWN,
     READY,
@@ -48,13 +49,13 @@ from ..fleetd.cluster.model import Target, Unit, decode_target, decode_unit
 from ..fleetd.host.supervisor_client import HEARTBEAT
 from ..spec.container import ContainerConfig
 from ..spec.replica import OneOff
-from . import resources
+from . import diagnosis, resources
 from .containers import Containers
 from .engine import Engine
 from .factory import Factory
 from .images import prune_images
 from .inspection import Inspection
-from .network import announcer, checks, haproxy, kernel, leases, mesh, port_links, probe, proxy
+from .network import announcer, checks, floating, haproxy, kernel, leases, mesh, port_links, probe, proxy
 from .network.connections import Connections
 from .network.forwarder import Forwarder
 from .network.gateway_unit import GatewayUnit
@@ -401,6 +402,7 @@ class Supervisor:
                 self._containers.unhealthy,
                 self._containers.paused,
                 self._factory.files.written,
+                floating.list_held(),
             )
             if health != told or time.monotonic() >= due:
                 told, due = health, time.monotonic() + HEARTBEAT
@@ -425,7 +427,7 @@ class Supervisor:
         if doubtful := {one: peer for one, peer in present.items() if not self._links.get(one, Link("", "")).mtu}:
             self._links |= await probe.measure(doubtful, self._mesh.mtu)
         errors = errors or [job.error for job in self._jobs if job.error]
-        return NetworkReport(
+        report = NetworkReport(
             tuple(filter(None, (*errors, self._engine_error))),
             {application: tuple(dict.fromkeys(texts)) for application, texts in self._proxy.errors.items()},
             self._own.subnet,
@@ -434,6 +436,7 @@ class Supervisor:
             tuple(self._links[machine] for machine in sorted(present) if machine in self._links),
             view.endpoints[self._machine],
         )
+        return await probe.try_containers(report, view)
 
     async def _answer(self, request: dict[str, Any]) -> dict[str, Any]:
         action = request["action"]
@@ -443,6 +446,9 @@ class Supervisor:
             return codec.encode(await resources.list_resources(self._engine))
         if action == "firewall":
             return {"has_firewall": await kernel.has_foreign_firewall()}
+        if action == "call":
+            held = list(self._containers.leases.values())
+            return codec.encode(await diagnosis.answer(decode_request(request["request"]), self.view(), held))
         if action == "create":
             return {"container": await self._factory.create_one_off(codec.decode(OneOff, request["one_off"]))}
         if action == "outdated":

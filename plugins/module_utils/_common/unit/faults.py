@@ -21,6 +21,7 @@ class Health:
     :ivar unhealthy: units whose containers have been up, and fail their health checks now
     :ivar paused: units whose containers somebody has paused; they get no requests, and are not restarted
     :ivar written: unrecorded volumes with a project's files that containers have written to, with their applications
+    :ivar floating: the floating addresses that it has
     """
 
     faults: Mapping[str, str] = field(default_factory=dict)
@@ -28,6 +29,7 @@ class Health:
     unhealthy: tuple[str, ...] = ()
     paused: tuple[str, ...] = ()
     written: Mapping[str, str] = field(default_factory=dict)
+    floating: tuple[str, ...] = ()
 
 
 def cause(text: str) -> str:

@@ -251,9 +251,14 @@ def parser() -> Parser:
     network = verb(
         "network", "network", "show the links between machines, or why a name does not answer", "network web db"
     )
-    network.add_argument("client", nargs="?", metavar="SERVICE", help="list the names that this service resolves")
     network.add_argument(
-        "name", nargs="?", metavar="NAME", help="only this one; the exit status tells whether it answers"
+        "client",
+        nargs="?",
+        metavar="SERVICE",
+        help="connect to each name that this service resolves, from its container",
+    )
+    network.add_argument(
+        "name", nargs="?", metavar="NAME[:PORT]", help="only this one; the exit status tells whether it answers"
     )
     _add_format(network)
     _add_volume(verb("volume", "volumes", "list, move, copy and remove volumes", "volume ls"))

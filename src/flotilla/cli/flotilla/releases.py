@@ -23,6 +23,7 @@ from ...deploy.apply import Options, Outcome, apply
 from ...deploy.build import run_build
 from ...deploy.follow import Observer
 from ...deploy.images import found_on, is_pinned
+from ...deploy.reachability import list_advice
 from ...spec.deployment import Build
 from ...spec.protection import parse_duration
 from ...spec.request import Policy
@@ -43,6 +44,7 @@ def _release(context: Context, run: Callable[[Observer], Outcome]) -> Outcome:
     except KeyboardInterrupt:
         err(f"\nIf a release was submitted, the cluster finishes it or rolls it back: see 'flotilla -p {name} history'")
         raise
+    verdicts = outcome.try_addresses(context.cluster, options.dry_run)
     if context.as_json:
         record = {
             "application": name,
@@ -50,7 +52,7 @@ def _release(context: Context, run: Callable[[Observer], Outcome]) -> Outcome:
             "release": outcome.status and outcome.status.number,
             "state": outcome.status and outcome.status.state,
             "changes": [asdict(change) for change in outcome.plan.changes],
-            "addresses": outcome.plan.release.addresses,
+            "addresses": [asdict(one) for one in verdicts],
             "warnings": outcome.plan.warnings,
         }
         sys.stdout.write(to_json(record))
@@ -64,7 +66,9 @@ def _release(context: Context, run: Callable[[Observer], Outcome]) -> Outcome:
             )
         )
     elif not outcome.plan.release.removes:
-        out("\n".join([*outcome.other_changes, *outcome.plan.release.addresses, _verdict(name, outcome)]))
+        out("\n".join([*outcome.other_changes, *(one.message for one in verdicts), _verdict(name, outcome)]))
+    for text in list_advice(verdicts):
+        err(f"warning: {text}")
     return outcome
 
 

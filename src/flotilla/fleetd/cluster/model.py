@@ -148,6 +148,8 @@ class Machine:
     protocol: int = PROTOCOL
     written: dict[str, str] = field(default_factory=dict, hash=False)
     """The volumes that have become data here, as in :class:`~..common.unit.faults.Health`."""
+    floating: tuple[str, ...] = ()
+    """The floating addresses that it has."""
 
 
 class Failed(NamedTuple):
@@ -477,7 +479,7 @@ def decode_etcd_members(key: str, text: bytes | str) -> dict[str, bool]:
 
 def encode_machine(machine: Machine) -> str:
     always = ("boot_id", "cpus", "id", "ip", "memory", "metadata", "nonce", "protocol", "version")
-    if_any = ("booted", "certificates_end", "name", "podman", "faults", "recovering", "warnings", "written")
+    if_any = ["booted", "certificates_end", "name", "podman", "faults", "recovering", "warnings", "written", "floating"]
     return _dump({key: getattr(machine, key) for key in always}, **{key: getattr(machine, key) for key in if_any})
 
 
@@ -494,6 +496,7 @@ def decode_machine(key: str, machine_id: str, text: bytes | str) -> Machine:
         cpus=_number(key, record, "cpus"),
         booted=int(_number(key, record, "booted")),
         written=_texts(key, record, "written"),
+        floating=_list(key, record, "floating"),
         recovering=_list(key, record, "recovering"),
         faults=_texts(key, record, "faults"),
         warnings=_list(key, record, "warnings"),

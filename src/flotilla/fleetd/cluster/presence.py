@@ -212,6 +212,10 @@ class Presence:
         """Say which volumes need a record, each with its application."""
         self._tell(replace(self.machine, written=dict(volumes)))
 
+    def tell_floating(self, addresses: tuple[str, ...]) -> None:
+        """Say which floating addresses this machine has."""
+        self._tell(replace(self.machine, floating=addresses))
+
     def tell_certificates_end(self, end: int) -> None:
         """Say when the first certificate of this machine ends, in seconds since the epoch."""
         self._tell(replace(self.machine, certificates_end=end))

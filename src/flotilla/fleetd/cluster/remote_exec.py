@@ -29,8 +29,11 @@ from ...common.image_names import kept_name
 from ...common.journal import build_journal_command
 from ...common.layout import installed
 from ...common.machine_calls import (
+    Connect,
     FetchImages,
+    IdentifyFirewall,
     InspectImages,
+    ListPorts,
     ListResources,
     ListUnhealthyUnits,
     ProbeFirewall,
@@ -185,6 +188,8 @@ async def _answer_in_fleetd(request: MachineRequest) -> MachineReport | None:
     match request.calls:
         case [ReportNetwork()]:
             return MachineReport().with_result(ReportNetwork, await supervisor_client.report())
+        case [Connect() | ListPorts() | IdentifyFirewall()]:
+            return await supervisor_client.pass_on(request)
         case [ListUnhealthyUnits()]:
             if health := await supervisor_client.read_health():
                 return MachineReport().with_result(ListUnhealthyUnits, health.unhealthy)

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 from ...common.protection import CHECK, COMMITTED, MIGRATE, RESTORE, VERIFY
 from ...common.releases import ROLLED_BACK
+from ...common.reserved_ports import VRRP_GROUP
 from ...common.unit.faults import SYSTEMD
 from ...common.unit.file import runs_once
 from ...common.unit.records import KEPT, Unit
@@ -191,6 +192,22 @@ def _of_warning(machine_id: str, legend: str, warning: str) -> Notice:
     if subject.startswith("etcd"):
         return Notice("etcd", subject, warning, public=True)
     return Notice("machine", f"{machine_id} {subject}", f"machine {legend}: {warning}", machine_id, public=True)
+
+
+def list_double_holders(image: Image) -> Iterator[Notice]:
+    """Yield a notice for each floating address that several machines have. At a failover that is soon over."""
+    holders: dict[str, list[str]] = {}
+    for machine in image.presence.values():
+        for address in machine.floating:
+            holders.setdefault(address, []).append(image.host_name(machine.id))
+    for address, names in holders.items():
+        if len(names) > 1:
+            text = (
+                f"{len(names)} machines have the floating address {address} at once ({', '.join(sorted(names)[:5])}):"
+                f" let VRRP pass between them, as with 'ufw allow to {VRRP_GROUP}' or"
+                " 'firewall-cmd --add-protocol=vrrp'"
+            )
+            yield Notice("machine", f"floating {address}", text, lasts=SOON, public=True)
 
 
 def of_units(image: Image) -> Iterator[Notice]:
@@ -419,10 +436,10 @@ def observe(
     return after
 
 
-def due(seen: Mapping[str, Seen], moment: float, present: Iterable[str] = ()) -> tuple[Notice, ...]:
+def due(seen: Mapping[str, Seen], present: Iterable[str] = ()) -> tuple[Notice, ...]:
     """What is to be told, the oldest first. Nobody is asked to do something about machines that are ``present``."""
     back = {f"machine {machine} gone" for machine in present}
-    lasting = [one.notice for key, one in seen.items() if moment - one.first >= one.notice.lasts and key not in back]
+    lasting = [one.notice for key, one in seen.items() if one.last - one.first >= one.notice.lasts and key not in back]
     return tuple(sorted(lasting, key=lambda notice: (notice.since, notice.key))[:MOST])
 
 

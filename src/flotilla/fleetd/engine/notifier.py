@@ -139,7 +139,7 @@ class Notifier:
 
     def _publish(self) -> None:
         """Show what is known now, at logins too."""
-        here = n.due(self._of_machine, now())
+        here = n.due(self._of_machine)
         if self._record is None and not here:
             return  # what an earlier fleetd has written may still be true
         self.notices = here + (self._record.notices if self._record else ())
@@ -165,6 +165,7 @@ class Notifier:
         answering = await self._engine.etcd.answering()
         problems = [
             *n.of_machines(machines, image),
+            *n.list_double_holders(image),
             *n.of_units(image),
             *n.list_cut_runs(image),
             *n.of_backups(image, time.time()),
@@ -176,7 +177,7 @@ class Notifier:
         away = [machine for machine in machines if image.is_gone(machine)]
         self._of_cluster = n.observe(self._of_cluster, problems, now(), time.time(), away)
         told = record.told if self._told is None else self._told
-        record = n.Record(n.due(self._of_cluster, now(), image.presence), machines, told, answering)
+        record = n.Record(n.due(self._of_cluster, image.presence), machines, told, answering)
         if await self._write(record) and self._command and now() >= self._retry_at:
             await self._tell(record)
 

@@ -14,7 +14,8 @@ from contextlib import asynccontextmanager, closing, suppress
 
 from ...common import codec
 from ...common.layout import RUNTIME
-from ...common.machine_calls import Resources
+from ...common.machine_calls import Resources, decode_report, encode_request
+from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.network import CONTROL_SOCKET, NetworkReport
 from ...common.unit.faults import NETWORK, Health
 
@@ -26,7 +27,7 @@ _LINE_MAX = 2**24
 
 
 @asynccontextmanager
-async def _send(path: str, **request: str) -> AsyncIterator[asyncio.StreamReader]:
+async def _send(path: str, **request: object) -> AsyncIterator[asyncio.StreamReader]:
     """Send a request to the socket at this path, and give the stream of its answers. Raises OSError."""
     reader, writer = await asyncio.open_unix_connection(path, limit=_LINE_MAX)
     with closing(writer):
@@ -72,6 +73,20 @@ async def report(path: str = CONTROL_SOCKET) -> NetworkReport:
         why = getattr(error, "strerror", None) or "no answer"
         hint = "see 'journalctl -u flotilla-supervisor' there, or run site.yml"
         return NetworkReport(errors=(f"has no supervisor that answers ({why}): {hint}",))
+
+
+async def pass_on(request: MachineRequest, path: str = CONTROL_SOCKET) -> MachineReport:
+    """Return the supervisor's report on a request, or one with the reason for which it gives none."""
+    try:
+        async with (
+            asyncio.timeout(request.seconds),
+            _send(path, action="call", request=encode_request(request)) as reader,
+        ):
+            return decode_report(await _read_answer(reader))
+    except OSError:
+        return MachineReport(errors=(SILENT,))
+    except ValueError as error:
+        return MachineReport(errors=(str(error),))
 
 
 async def read_health() -> Health | None:

@@ -26,10 +26,6 @@ def acme_of(proxy: Proxy) -> str:
     return f"{proxy.name}-acme"
 
 
-def _bind(address: str) -> str:
-    return f"[{address}]" if ":" in address else address
-
-
 def _mode(entry: Listen) -> str:
     return "http" if entry.is_http else entry.mode
 
@@ -145,33 +141,6 @@ def _listen_errors(proxy: Proxy) -> list[str]:
         elif len({*map(_mode, entries)} | ({"http"} if port == _https.HTTP and is_secure else set())) > 1:
             errors.append(f"listen holds port {port} with mode http and tcp: give them ports of their own")
     return errors
-
-
-def addresses(proxies: t.Iterable[Proxy], machine: str) -> list[str]:
-    """Return a sentence for each port and host name, which says where a service answers on all machines.
-
-    :arg machine: address of one of the machines
-    """
-    return [
-        # without the port of the container, which is part of the name where a service announces several
-        f"{re.sub(r'[.][0-9]+$', '', entry.service)} answers at {_place(entry, floating or machine, bool(floating))}"
-        for proxy in proxies
-        for floating in [proxy.floating.address if proxy.floating else ""]
-        for entry in proxy.listen
-        if entry.service and (not proxy.metadata or entry.host or floating)
-    ]
-
-
-def _place(entry: Listen, machine: str, is_floating: bool) -> str:
-    scheme = "" if not entry.is_http else "https://" if entry.tls else "http://"
-    host, address, port = entry.host, entry.address, entry.port
-    if host:
-        is_usual = port == (_https.HTTPS if entry.tls else _https.HTTP)
-        return f"{scheme}{host}{'' if is_usual else f':{port}'}{entry.path}"
-    if not address:
-        return f"{scheme}{_bind(machine)}:{port}{entry.path}{'' if is_floating else ', as on all machines'}"
-    alone = ", on each machine for itself" if ipaddress.ip_address(address).is_loopback else ""
-    return f"{scheme}{_bind(address)}:{port}{entry.path}{alone}"
 
 
 def sections(proxy: Proxy, group: str) -> dict[str, Sections]:

@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from ...common.connections import PROXY_STATUS
 from ...common.network import NO_OPTIONS, RELAY_ADDRESS, Route, RouteOptions, access_log, has_metadata, title
 from ...spec.proxy import HTTP, HTTPS
 from . import route_rules
@@ -84,7 +85,8 @@ _HEAD = (
     "option redispatch 1",
     "backend no-host",
     "mode http",
-    'http-request return status 404 content-type text/plain string "no service has this host name"',
+    'http-request return status 404 content-type text/plain string "no service has this host name"'
+    f" hdr {' '.join(PROXY_STATUS)}",
     "backend health-check",
     "mode http",
     _HEALTHY,

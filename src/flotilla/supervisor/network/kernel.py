@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from ...common.network import ADMIT_OUT, BRIDGE, MESH, PORTS_LINK, NetworkSettings
-from . import rules
+from . import firewall, rules
 from .system import CommandError, run, succeeds
 from .view import View
 
@@ -179,7 +179,7 @@ class Kernel:
         self.forget = self._loader.forget
 
     async def prepare(self) -> None:
-        """Have packets forwarded, and let through iptables. Raises OSError."""
+        """Have packets forwarded, and let through iptables and firewalld. Raises OSError."""
         for path in (Path("/proc/sys", name) for name in _SYSCTLS):
             if not path.exists():
                 raise OSError("the kernel lacks the module br_netfilter, by which containers are kept apart")
@@ -187,6 +187,7 @@ class Kernel:
                 path.write_text("1", "ascii")
         for permit in _permits(self._settings):
             await _let_through(permit)
+        await firewall.trust_interfaces()
         if int(_HALF_CLOSED.read_text("ascii")) < HALF_CLOSED_SECONDS:
             _HALF_CLOSED.write_text(str(HALF_CLOSED_SECONDS), "ascii")
 
@@ -201,4 +202,5 @@ async def remove(settings: NetworkSettings) -> None:
         await succeeds("nft", "delete", "table", family, rules.TABLE)
     for permit in _permits(settings):
         await succeeds("iptables", "--wait", "--table", permit.table, "--delete", *permit.line.split()[1:])
+    await firewall.release_interfaces()
     await succeeds("ip", "route", "delete", "local", settings.resolver, "dev", "lo")

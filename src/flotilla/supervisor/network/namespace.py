@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Sets up the network namespace of a container that has started."""
+"""Sets up the network namespace of a container that has started, and opens sockets in it."""
 
 from __future__ import annotations
 
@@ -55,10 +55,24 @@ def _find_port(address: str) -> BridgePort | None:
     return None
 
 
-def _enter_and_set_up(path: str, address: str, ruleset: str) -> BridgePort | None:
+def _enter(path: str) -> None:
     with open(path, "rb", buffering=0) as namespace:
         if _LIBC.setns(namespace.fileno(), _CLONE_NEWNET):
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), path)
+
+
+def _enter_and_open(path: str, family: int, kind: int) -> socket.socket:
+    _enter(path)
+    return socket.socket(family, kind)
+
+
+async def open_socket(path: str, family: int, kind: int) -> socket.socket:
+    """Return a socket of the namespace at a path, to which it belongs in any thread. Raises OSError."""
+    return await asyncio.wrap_future(ThreadPerCall().submit(_enter_and_open, path, family, kind))
+
+
+def _enter_and_set_up(path: str, address: str, ruleset: str) -> BridgePort | None:
+    _enter(path)
     port, words = _find_port(address), ["nft", "--file", "-"]
     try:
         subprocess.run(words, input=ruleset, capture_output=True, text=True, timeout=COMMAND_SECONDS, check=True)

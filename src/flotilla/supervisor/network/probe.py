@@ -15,13 +15,17 @@ import struct
 import time
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from dataclasses import replace
 
-from ...common.network import Link, Peer
+from ...common.network import READY, Link, NetworkReport, Peer
 from ...fleetd.runtime.tasks import cancel_and_wait
+from .view import View
 
 #: Sizes of packets that are tried below that of the interface. Each is that of a common link, less a tunnel or two.
 SIZES = (1400, 1380, 1360, 1340, 1320, 1280, 1240, 1200, 1100, 1000, 576)
 SECONDS = 2.0
+#: So many containers of a machine are tried, as one may ignore pings, or have just ended.
+CONTAINERS = 3
 _HEADERS = 28  # of IPv4 and ICMP
 _IP_MTU_DISCOVER, _IP_PMTUDISC_PROBE = 10, 3  # do not fragment, and ignore the MTU of the route
 
@@ -75,3 +79,26 @@ async def measure(peers: Mapping[str, Peer], mtu: int) -> dict[str, Link]:
         machine: Link(machine, peers[machine].name, size, round(seconds * 1000, 1))
         for machine, (size, seconds) in found.items()
     }
+
+
+def _choose_containers(view: View, machine: str) -> list[str]:
+    """Return the addresses of some healthy containers of a machine; all machines choose the same."""
+    ready = (one.address for one in view.endpoints.get(machine, ()) if one.state == READY)
+    return sorted(filter(view.is_container, ready))[:CONTAINERS]
+
+
+async def try_containers(report: NetworkReport, view: View) -> NetworkReport:
+    """Return the report with whether containers answer: the machine's own, and those behind each link that is up.
+
+    It is only told to people. A machine whose tunnels answer is not cut off, whatever its containers do.
+    """
+    machines = (view.machine, *(link.machine for link in report.links if link.mtu))
+    chosen = {machine: some for machine in machines if (some := _choose_containers(view, machine))}
+    reached = dict.fromkeys(chosen, False)
+    # the first container mostly answers at once; a second round also makes up for a lost packet
+    for count, seconds in ((1, SECONDS / 4), (CONTAINERS, SECONDS)):
+        asked = {one: machine for machine, some in chosen.items() if not reached[machine] for one in some[:count]}
+        answered = await ping(((address, _HEADERS) for address in asked), seconds) if asked else {}
+        reached |= {asked[address]: True for address, _size in answered}
+    links = tuple(replace(link, reaches_containers=reached.get(link.machine)) for link in report.links)
+    return replace(report, links=links, reaches_containers=reached.get(view.machine, False))

@@ -1,0 +1,143 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Where an application's services are published, and which connections would show that they answer there. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from ipaddress import ip_address, ip_network
+from typing import NamedTuple
+
+from ..common.connections import Attempt
+from ..common.network import Route, has_metadata
+from ..common.releases import ClusterMachine, Release
+from ..spec.deployment import Deployment
+from ..spec.proxy import HTTP, HTTPS
+
+#: At so many machines an address is tried; at fewer if all addresses together would take more attempts than the second.
+SAMPLE, ATTEMPTS = 5, 200
+
+
+class Probe(NamedTuple):
+    """A connection from one machine to an IP address. ``target`` is the machine that has it; None if any may."""
+
+    source: ClusterMachine
+    address: str
+    target: ClusterMachine | None = None
+
+    @property
+    def is_local(self) -> bool:
+        """Whether it stays on one machine, and so passes no firewall."""
+        return self.source == self.target
+
+
+@dataclass(frozen=True)
+class Address:
+    """A route to a service.
+
+    :ivar floating: the floating address of its proxy, or ""
+    :ivar machines: those that serve it, in the order in which they are tried
+    """
+
+    route: Route
+    floating: str
+    machines: tuple[ClusterMachine, ...]
+
+    @property
+    def service(self) -> str:
+        return self.route.service or self.route.announced
+
+    @property
+    def bound(self) -> str:
+        """The only IP address at which machines listen for it; "" for all."""
+        return "" if not self.route.address or ip_address(self.route.address).is_unspecified else self.route.address
+
+    @property
+    def is_loopback(self) -> bool:
+        return bool(self.bound) and ip_address(self.bound).is_loopback
+
+    @property
+    def scheme(self) -> str:
+        """What a client speaks: http, https, tcp or udp."""
+        return "https" if self.route.tls else self.route.mode
+
+    @property
+    def url(self) -> str:
+        """What a client is given, such as ``https://shop.example/api`` or ``192.0.2.1:5000-5009/udp``."""
+        route, first = self.route, min(self.machines, key=lambda one: one.name, default=None)
+        host = route.host or self.bound or self.floating or (first.address if first else "MACHINE")
+        place = f"{_bracket(host)}:{route.port}" + f"-{route.ports[-1]}" * (route.count > 1)
+        if route.mode != "http":
+            return place + "/udp" * (route.mode == "udp")
+        is_usual = route.host and route.port == (HTTPS if route.tls else HTTP)
+        return f"{self.scheme}://{host if is_usual else place}{route.path}"
+
+    def admits(self, probe: Probe) -> bool:
+        """Return whether a connection from there could show anything. A guard of HTTP answers; others only refuse."""
+        source = ip_address(probe.address if probe.is_local else probe.source.address)
+        allow = () if self.route.mode == "http" else self.route.options.allow
+        return not allow or any(source in ip_network(one) for one in allow)
+
+    def build_attempt(self, probe: Probe) -> Attempt:
+        """Return what the machine at the beginning of a probe has to do. Of a range it tries the first port."""
+        route = self.route
+        if route.mode == "http":
+            host = route.host.replace("*", "flotilla") or _bracket(probe.address)
+            return Attempt(probe.source.id, probe.address, route.port, self.scheme, host, route.path)
+        is_relayed = not route.is_forwarded or probe.is_local or ":" in probe.address
+        return Attempt(probe.source.id, probe.address, route.port, route.mode, is_relayed=is_relayed)
+
+
+def _bracket(host: str) -> str:
+    return f"[{host}]" if ":" in host else host
+
+
+def _has_address(machine: ClusterMachine) -> bool:
+    try:
+        return bool(ip_address(machine.address))
+    except ValueError:
+        return False
+
+
+def order_machines(machines: Sequence[ClusterMachine], turn: int) -> list[ClusterMachine]:
+    """Return the machines to try, those of this turn first. One that is drained or has a fault counts only alone."""
+    known = sorted(filter(_has_address, machines), key=lambda one: one.name)
+    usable = [one for one in known if not (one.draining or one.faults)] or known
+    first = turn * SAMPLE % len(usable) if len(usable) > SAMPLE else 0
+    return usable[first:] + usable[:first]
+
+
+def list_addresses(release: Release, machines: Sequence[ClusterMachine]) -> list[Address]:
+    """Return the routes of a release that lead to services."""
+    proxies = (Deployment.from_json(release.description) or Deployment("")).proxies
+    floating = {one.name: one.floating.address for one in proxies if one.floating}
+    return [
+        Address(route, floating.get(route.proxy, ""), serving)
+        for route in release.network.routes
+        if route.announced and not route.redirect
+        for serving in [tuple(one for one in machines if has_metadata(one.metadata, route.metadata))]
+    ]
+
+
+def _list_probes(address: Address, machines: Sequence[ClusterMachine], count: int) -> Iterator[Probe]:
+    # Two machines make all connections. Those that serve the route are most likely in the floating address's network.
+    sources = [*address.machines[:2], *(one for one in machines[:4] if one not in address.machines[:2])][:2]
+    if address.bound and not address.is_loopback:
+        owner = next((one for one in address.machines if one.address == address.bound), None)
+        yield from (Probe(one, address.bound, owner) for one in sources if one != owner or len(sources) == 1)
+        return
+    for target in address.machines[:count]:
+        if source := next((one for one in sources if one != target and not address.is_loopback), None):
+            yield Probe(source, target.address, target)
+        else:  # behind NAT a machine may not reach its own outer address
+            yield Probe(target, address.bound or "127.0.0.1", target)
+    if address.floating and not address.bound:  # from both, as one of them may hold it
+        yield from (Probe(one, address.floating) for one in sources)
+
+
+def plan_probes(addresses: Sequence[Address], machines: Sequence[ClusterMachine]) -> list[list[Probe]]:
+    """Return the probes of each address: to a sample of its machines, each from another machine if there is one."""
+    count = max(1, min(SAMPLE, ATTEMPTS // max(1, len(addresses))))
+    return [list(_list_probes(one, machines, count)) for one in addresses]

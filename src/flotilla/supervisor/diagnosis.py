@@ -1,0 +1,56 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Answers the calls by which ``flotilla up`` and ``flotilla network`` find out what answers, and what is in the way."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection
+from dataclasses import replace
+
+from ..common.connections import FAILED, Attempt, Result
+from ..common.machine_calls import Connect, IdentifyFirewall, ListPorts
+from ..common.machine_requests import MachineReport, MachineRequest
+from ..common.network import READY
+from .network import attempts, firewall
+from .network.leases import Lease
+from .network.view import View
+from .readiness import list_ports
+
+
+def _find_container(leases: Collection[Lease], service: str) -> Lease | None:
+    """Return a running container of a service, a healthy one if there is any."""
+    running = (one for one in leases if one.service == service and one.pid)
+    return min(running, key=lambda one: one.state != READY, default=None)
+
+
+async def _make(attempt: Attempt, index: int, view: View, leases: Collection[Lease]) -> Result:
+    if not attempt.client:
+        return await attempts.make(attempt, index)
+    if (lease := _find_container(leases, attempt.client)) is None:
+        return Result(index, FAILED, error=f"no container of {attempt.client} runs")
+    if lease.has_address:
+        return await attempts.make(attempt, index, f"/proc/{lease.pid}/ns/net", view.settings.resolver)
+    # in the machine's own network a container has the services' addresses in /etc/hosts
+    if not (services := view.names(attempt.client).get(attempt.address)):
+        return Result(index, FAILED, error=f"{attempt.client} has no name {attempt.address}")
+    return await attempts.make(replace(attempt, address=view.settings.service_address(services[0].number)), index)
+
+
+async def _list_ports(services: Collection[str], leases: Collection[Lease]) -> dict[str, tuple[int, ...]]:
+    found = {name: lease for name in services if (lease := _find_container(leases, name))}
+    return {name: tuple(sorted(await list_ports(lease.pid))) for name, lease in found.items()}
+
+
+async def answer(request: MachineRequest, view: View, leases: Collection[Lease]) -> MachineReport:
+    """Return this machine's report. Raises OSError, and ValueError for a call that is not for the supervisor."""
+    match request.calls:
+        case [Connect(wanted)]:
+            own = (_make(one, index, view, leases) for index, one in enumerate(wanted) if one.machine == view.machine)
+            return MachineReport().with_result(Connect, tuple(await asyncio.gather(*own)))
+        case [ListPorts(services)]:
+            return MachineReport().with_result(ListPorts, await _list_ports(services, leases))
+        case [IdentifyFirewall()]:
+            return MachineReport().with_result(IdentifyFirewall, await firewall.identify())
+    raise ValueError(f"the supervisor does not answer the calls {', '.join(call.name for call in request.calls)}")
