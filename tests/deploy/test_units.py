@@ -526,26 +526,6 @@ def test_ports_of_other_proxies_are_refused() -> None:
     assert problem.startswith("port 80 of the machines is wanted by service web and by proxy till ")
 
 
-@pytest.mark.parametrize(
-    ("entry", "place"),
-    [
-        ({"port": 81, "mode": "tcp"}, "192.0.2.1:81, as on all machines"),
-        ({"port": 81}, "http://192.0.2.1:81, as on all machines"),
-        ({"port": 81, "mode": "tcp", "address": "127.0.0.1"}, "127.0.0.1:81, on each machine for itself"),
-        ({"port": 81, "address": "2001:db8::1"}, "http://[2001:db8::1]:81"),
-        ({"host": "shop.example"}, "http://shop.example"),
-        ({"host": "shop.example", "port": 81}, "http://shop.example:81"),
-        ({"host": "shop.example", "tls": True}, "https://shop.example"),
-        ({"host": "shop.example", "tls": True, "port": 444}, "https://shop.example:444"),
-    ],
-)
-def test_where_a_service_answers(entry: dict[str, t.Any], place: str) -> None:
-    proxy = {"name": "front", "listen": [{"service": "web.8080", **entry}], "acme": {"email": "a@shop.example"}}
-    assert service_plan([], [], "g", [proxy]).plan.release.addresses == (f"web answers at {place}",)
-    on_some = service_plan([], [], "g", [{**proxy, "metadata": ["zone=a"]}]).plan.release.addresses
-    assert bool(on_some) == ("host" in entry)
-
-
 def test_ports_of_other_proxies_belong_to_the_services_behind_them() -> None:
     listen = [{"service": "web", "port": 81, "mode": "tcp"}, {"service": "shop", "port": 80, "host": "shop.example"}]
     plan = service_plan([{**WEB, "announce": 80}], [], "shop", [{"name": "till", "listen": listen}])

@@ -22,10 +22,14 @@ from support.wait import wait
 from flotilla import __version__
 from flotilla.common import codec
 from flotilla.common import data_calls as data
+from flotilla.common.connections import ANSWERED, UFW, Firewall, Result
 from flotilla.common.image_names import is_kept_name, kept_name
 from flotilla.common.machine_calls import (
+    Connect,
     FetchImages,
+    IdentifyFirewall,
     InspectImages,
+    ListPorts,
     ListResources,
     ListUnhealthyUnits,
     PullImages,
@@ -118,6 +122,10 @@ class ReleaseCluster:
             letter: NetworkReport(subnet=f"198.18.{number}.0/24", service_range="198.19.0.0/16")
             for number, letter in enumerate("abc", 1)
         }
+        self.outcomes: dict[int, str] = {}
+        """Of connections to these ports; all others are answered."""
+        self.ports: dict[str, tuple[int, ...]] = {}
+        """At which services listen."""
         self.watches: dict[str, int] = {}
         """The release of each application that the leader has last begun to monitor."""
         self.counted: dict[str, int] = {}
@@ -201,10 +209,22 @@ class ReleaseCluster:
                 return report.with_result(InspectImages, self._inspect_images(letter, names))
             case ListUnhealthyUnits():
                 return replace(report, errors=self.health_errors).with_result(ListUnhealthyUnits, self.unhealthy)
-            case ReportNetwork():
-                return report.with_result(ReportNetwork, self.network[letter])
             case ListResources():
                 return report.with_result(ListResources, Resources(volumes=tuple(sorted(self.volumes[letter]))))
+        return self._answer_about_network(letter, call, report)
+
+    def _answer_about_network(self, letter: str, call: object, report: MachineReport) -> MachineReport:
+        match call:
+            case ReportNetwork():
+                return report.with_result(ReportNetwork, self.network[letter])
+            case Connect(attempts):
+                own = ((index, one) for index, one in enumerate(attempts) if one.machine[0] == letter)
+                results = (Result(index, self.outcomes.get(one.port, ANSWERED)) for index, one in own)
+                return report.with_result(Connect, tuple(results))
+            case ListPorts():
+                return report.with_result(ListPorts, self.ports)
+            case IdentifyFirewall():
+                return report.with_result(IdentifyFirewall, Firewall(UFW))
         return report
 
     async def _ask(self, machine: str, request: MachineRequest) -> MachineReport:

@@ -23,6 +23,7 @@ from support.wait import wait
 from flotilla.cli.flotilla import releases
 from flotilla.cli.flotilla.context import Context
 from flotilla.client.applications import Cluster
+from flotilla.common.connections import TIMED_OUT
 from flotilla.common.machine_requests import Image
 from flotilla.common.network import READY, UNHEALTHY, Endpoint, Link
 from flotilla.common.releases import ClusterMachine
@@ -44,7 +45,7 @@ def test_from_up_to_down(shop: Shop) -> None:
     said = shop.up(1, web="ports: ['8080:80'], environment: {PASSWORD: canary}")
     assert "create  web" in said
     assert "  web    up on core-" in said
-    assert said.endswith("shop-web answers at 192.0.2.97:8080, as on all machines\nRelease 1 of shop is up.\n")
+    assert said.endswith("shop-web answers at 192.0.2.97:8080 (tried on all 3 machines)\nRelease 1 of shop is up.\n")
     assert shop.runs(1)
     assert shop.ok("up").splitlines()[1:] == ["shop is up to date at release 1."]
     replicas = json.loads(shop.ok("ps", "--format=json"))
@@ -476,13 +477,32 @@ def test_network_shows_each_pair_of_machines(shop: Shop) -> None:
     network, ids = shop.cluster.network, [machine.id for machine in shop.cluster.machines]
     network["a"] = replace(network["a"], encrypted=True, links=(Link(ids[1], "core-b", 1420, 0.5),))
     rows = [line.split() for line in shop.ok("network").splitlines()]
-    assert rows[1] == ["core-a", "198.18.1.0/24", "core-b", "encrypted", "1420", "0.5"]
+    assert rows[1] == ["core-a", "198.18.1.0/24", "core-b", "encrypted", "1420", "0.5", "-"]
     network["b"] = replace(network["b"], links=(Link(ids[2], "core-c"),))
     assert "core-b does not reach core-c through the network: open the UDP port" in shop.refused("network")
     assert [link["state"] for link in json.loads(shop.refused("network", "--format=json"))["links"]] == [
         "encrypted",
         "down",
     ]
+
+
+def test_a_closed_port_is_a_warning_and_rolls_nothing_back(shop: Shop) -> None:
+    shop.cluster.outcomes[8080] = TIMED_OUT
+    said = shop.up(1, web="ports: ['8080:80']")
+    assert "shop-web does not answer at 192.0.2.97:8080" in said
+    assert said.endswith("run there: ufw allow 8080/tcp\n")
+    assert shop.runs(1)
+    assert json.loads(shop.ok("up", "--dry-run", "--format=json"))["addresses"][0]["answers"] is None
+
+
+def test_containers_that_answer_only_their_own_machine_are_a_problem(shop: Shop) -> None:
+    network, link = shop.cluster.network, Link(shop.cluster.machines[1].id, "core-b", 1420, reaches_containers=False)
+    network["a"] = replace(network["a"], links=(link,))
+    assert shop.ok("network").splitlines()[1].split()[-1] == "-"  # they may ignore pings
+    network["b"] = replace(network["b"], endpoints=(Endpoint("198.18.2.2", "shop-web"),), reaches_containers=True)
+    assert "containers of core-b do not answer core-a, although its tunnels do: have ufw" in shop.refused("network")
+    shop.write(1, web="ports: ['8080:80']")
+    assert "The replicas are up, but the containers of core-b" in shop.refused("up")
 
 
 def test_network_tells_why_a_name_does_not_answer(shop: Shop) -> None:
@@ -497,8 +517,15 @@ def test_network_tells_why_a_name_does_not_answer(shop: Shop) -> None:
     runs("b", "db", UNHEALTHY)
     assert "no healthy replica (unhealthy)" in shop.refused("network", "web", "db")
     runs("b", "db", READY)
+    assert "not tried, as no TCP port of shop-db is known" in shop.refused("network", "web", "db")
+    shop.cluster.ports["shop-db"] = (5432,)
+    assert "not tried, as no machine that answers runs a container of shop-web" in shop.refused("network", "web", "db")
+    runs("a", "web", READY)
+    shop.cluster.outcomes[1] = TIMED_OUT
+    assert "port 1 failed (connection timed out on core-a)" in shop.refused("network", "web", "db:1")
+    assert "NAME:PORT with a port from 1 to 65535" in shop.refused("network", "web", "db:x")
     name, service, address, *rest = shop.ok("network", "web", "DB").splitlines()[1].split()
-    assert (name, service, address[:7], rest) == ("db", "shop-db", "198.19.", ["core-b:ready", "yes"])
+    assert (name, service, address[:7], rest) == ("db", "shop-db", "198.19.", ["core-b:ready", "5432", "yes"])
     runs("a", "web", READY, Link(shop.cluster.machines[1].id, "core-b"))
     assert "db: core-a does not reach core-b" in shop.refused("network", "web", "db")
     assert "put both into one network" in shop.refused("network", "web", "shop-apart")

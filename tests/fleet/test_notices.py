@@ -177,6 +177,17 @@ def test_a_problem_is_told_when_it_lasts_and_over_when_it_stays_away() -> None:
     assert n.due(seen) == (replace(problem, text="it ends?[2J", since=1000),)
 
 
+def test_two_holders_of_a_floating_address_are_a_notice() -> None:
+    def list_texts(*held: str) -> list[str]:
+        machines = (Machine(one, name=one[0], floating=(address,)) for one, address in zip((A, B), held, strict=True))
+        records = {f"presence__{one.id}": encode_machine(one) for one in machines}
+        return [notice.text for notice in n.list_double_holders(image(**records))]
+
+    assert list_texts("192.0.2.100", "192.0.2.101") == []
+    (text,) = list_texts("192.0.2.100", "192.0.2.100")
+    assert text.startswith("2 machines have the floating address 192.0.2.100 at once (a, b): let VRRP pass")
+
+
 def test_another_engine_goes_on_with_what_was_told() -> None:
     old = n.Notice("unit", "u", "old", since=7)
     seen = n.remembered([old], 0)

@@ -167,8 +167,7 @@ def _advise(target: Host, openings: Openings) -> list[str]:
         return [f"{target.name} runs ufw. Run there, as root:", *(f"  {one}" for one in _write_ufw_commands(openings))]
     if target.path("firewalld")["kind"] != "absent":
         head = f"{target.name} runs firewalld. Run there, as root, with --zone unless the default zone applies:"
-        tail = "firewalld must also accept the traffic of the network's interfaces: see Ports in docs/install.md."
-        return [head, *(f"  {one}" for one in _write_firewalld_commands(openings)), tail]
+        return [head, *(f"  {one}" for one in _write_firewalld_commands(openings))]
     return [
         f"{target.name} runs neither ufw nor firewalld. Allow this in its other rules, or in your provider's firewall:",
         *(

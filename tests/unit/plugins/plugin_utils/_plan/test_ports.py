@@ -100,7 +100,7 @@ def test_commands_open_the_closed_ports_and_the_one_that_cannot_be_tried():
 
 
 def test_commands_are_those_of_the_firewall_that_runs():
-    add, reload = refusal([2379], ufw="ENABLED=no\n", firewalld="")[-3:-1]
+    add, reload = refusal([2379], ufw="ENABLED=no\n", firewalld="")[-2:]
     assert "source address=10.0.0.1 port port=2379 protocol=tcp accept" in add
     assert reload == "firewall-cmd --reload"
     assert refusal([2379], ufw="ENABLED=no\n")[-1] == "TCP 2379 from 10.0.0.1"
