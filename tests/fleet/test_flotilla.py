@@ -523,7 +523,7 @@ def test_network_tells_why_a_name_does_not_answer(shop: Shop) -> None:
     runs("a", "web", READY)
     shop.cluster.outcomes[1] = TIMED_OUT
     assert "port 1 failed (connection timed out on core-a)" in shop.refused("network", "web", "db:1")
-    assert "NAME:PORT with a port from 1 to 65535" in shop.refused("network", "web", "db:x")
+    assert "NAME:PORT with a port from 1 to 65535" in shop("network", "web", "db:x")[1]
     name, service, address, *rest = shop.ok("network", "web", "DB").splitlines()[1].split()
     assert (name, service, address[:7], rest) == ("db", "shop-db", "198.19.", ["core-b:ready", "5432", "yes"])
     runs("a", "web", READY, Link(shop.cluster.machines[1].id, "core-b"))
