@@ -1,3 +1,4 @@
+---
 minor_changes:
   - flotilla - ``up`` tries each address from another machine, and prints the command that opens a port in ufw, firewalld, nftables or
     iptables. In ``--format=json`` and in the result of module ``deploy``, each entry of ``addresses`` is now a dictionary.

@@ -74,14 +74,14 @@ def follow_advice(lab: Lab, said: str) -> None:
 def test_each_kind_of_address_and_name_is_tried(shop: Application, lab: Lab) -> None:
     ports = ["8080:7000", "127.0.0.1:8081:7000", "8082:7001", "5353:7000/udp", "9000-9009:9000-9009"]
     inward = {**peer("inward"), "command": ["python3", "-IS", "-m", "http.server", "--bind=127.0.0.1", "8000"]}
-    listen = [{"host": "shop.example"}, {"host": "admin.example", "allow": ["192.0.2.0/24"]}]
+    everybody = ["0.0.0.0/0", "::/0"]
+    listen = [{"host": "shop.example", "allow": everybody}, {"host": "admin.example", "allow": ["192.0.2.0/24"]}]
     ours = {
-        "web": {"listen": [{**one, "allow": one.get("allow", ["0.0.0.0/0", "::/0"])} for one in listen]},
+        "web": {"listen": listen},
         "inward": {"listen": [{"host": "inward.example", "target": 8000}], "wait_for_ports": []},
     }
     services = {"db": peer("db", ports=ports), "web": WEB, "inward": inward}
     said, first = shop.deploy(services, {"db": 2, "web": 3, "inward": 1}, ours=ours), lab.addresses[0]
-    print(said)
     assert f"shop-db answers at {first}:8080 (tried on all 3 machines)" in said
     assert "shop-db answers at 127.0.0.1:8081 (on each machine for itself; tried on 3 of 3)" in said
     assert f"shop-db does not answer at {first}:8082 (tried on all 3 machines): connection refused" in said
@@ -125,10 +125,10 @@ def test_the_network_works_with_firewalld_which_keeps_its_ports_closed(
         return shop.ask("web", "db:7000", direct, SECONDS=1) == ["db", "db"]
 
     with changed(lab, [host], FIREWALLD, NO_FIREWALLD):
-        # the repair of each minute must not be what mends it
         restart = ["systemctl restart docker", "firewall-cmd --reload"] * (number == 2)
         for command in ("firewall-cmd --state", "firewall-cmd --reload", "systemctl restart firewalld", *restart):
             lab.on(host, command)
+            # too soon for the supervisor's repair of each minute
             wait(f"a connection after {command}", 60 if "docker" in command else 10, is_connected)
         shop.flotilla("network", "db", "web")
         shop.flotilla("network")

@@ -152,7 +152,7 @@ def _advise_on_service(address: Address, findings: Sequence[Finding]) -> Iterato
     route, failed = address.route, [one for one in findings if one.answers is False]
     of_service = (c.ANSWERED, c.CLOSED, *((c.REFUSED,) if route.is_forwarded else ()))
     if any(one.outcome in of_service for one in failed):
-        listening = f" and listens at 0.0.0.0:{route.target}" if route.target else ""
+        listening = f" and listens at 0.0.0.0:{route.target}{'/udp' * (route.mode == 'udp')}" if route.target else ""
         yield f"check that {address.service} is healthy{listening}: see 'flotilla ps' and 'flotilla logs'"
     if any(one.outcome == c.NO_TLS for one in failed):
         yield f"the proxy has no certificate for {route.host}: see 'fleetctl notices'"

@@ -123,7 +123,7 @@ def _judge(name: Name, client: str, results: Sequence[tuple[str, Result]]) -> Na
     """Return a name with what came of the connections to it, each with the machine that it was made on."""
     if not name.port:
         hint = f"have it listen at 0.0.0.0, or give {name.name}:PORT"
-        return replace(name, problem=f"not tried, as no TCP port of {name.service} is known but on loopback: {hint}")
+        return replace(name, problem=f"not tried, as no TCP port of {name.service} is known: {hint}")
     if not (made := [(machine, one) for machine, one in results if one.outcome != FAILED]):
         why = results[0][1].describe() if results else f"no machine that answers runs a container of {client}"
         return replace(name, problem=f"not tried, as {why}")
