@@ -39,11 +39,13 @@ class Address:
 
     :ivar floating: the floating address of its proxy, or ""
     :ivar machines: those that serve it, in the order in which they are tried
+    :ivar balancers: the networks that have to send a header of the PROXY protocol to its port
     """
 
     route: Route
     floating: str
     machines: tuple[ClusterMachine, ...]
+    balancers: tuple[str, ...]
 
     @property
     def service(self) -> str:
@@ -74,11 +76,15 @@ class Address:
         is_usual = route.host and route.port == (HTTPS if route.tls else HTTP)
         return f"{self.scheme}://{host if is_usual else place}{route.path}"
 
-    def admits(self, probe: Probe) -> bool:
-        """Return whether a connection from there could show anything. A guard of HTTP answers; others only refuse."""
+    def find_obstacle(self, probe: Probe) -> str:
+        """Return why a connection from there would show nothing, or "". A guard of HTTP answers; others only refuse."""
         source = ip_address(probe.address if probe.is_local else probe.source.address)
         allow = () if self.route.mode == "http" else self.route.options.allow
-        return not allow or any(source in ip_network(one) for one in allow)
+        if allow and not any(source in ip_network(one) for one in allow):
+            return "allow does not admit the machines"
+        return "accept_proxy takes the machines for load balancers" * any(
+            source in ip_network(one) for one in self.balancers
+        )
 
     def build_attempt(self, probe: Probe) -> Attempt:
         """Return what the machine at the beginning of a probe has to do. Of a range it tries the first port."""
@@ -113,8 +119,14 @@ def list_addresses(release: Release, machines: Sequence[ClusterMachine]) -> list
     """Return the routes of a release that lead to services."""
     proxies = (Deployment.from_json(release.description) or Deployment("")).proxies
     floating = {one.name: one.floating.address for one in proxies if one.floating}
+    balancers: dict[tuple[str, int], tuple[str, ...]] = {}
+    for route in release.network.routes:
+        balancers[route.protocol, route.port] = (
+            *balancers.get((route.protocol, route.port), ()),
+            *route.options.accept_proxy,
+        )
     return [
-        Address(route, floating.get(route.proxy, ""), serving)
+        Address(route, floating.get(route.proxy, ""), serving, balancers[route.protocol, route.port])
         for route in release.network.routes
         if route.announced and not route.redirect
         for serving in [tuple(one for one in machines if has_metadata(one.metadata, route.metadata))]

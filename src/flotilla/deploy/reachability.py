@@ -74,14 +74,16 @@ def _judge_result(route: Route, result: Result) -> tuple[bool | None, str]:
     if result.outcome == c.SILENT:
         is_udp = route.mode == "udp"
         return None, "an empty datagram got no reply, as is usual with UDP" if is_udp else "it is slow to respond"
+    if route.options.rate_limit and route.mode == "tcp" and result.outcome == c.CLOSED:
+        return None, "its rate limit may have closed the connection"
     if route.count > 1 and result.outcome in (c.REFUSED, c.CLOSED):
         return None, "nothing listens at its first port now, as is usual in a range"
     return None if result.outcome == c.FAILED else False, result.describe()
 
 
 def _judge(address: Address, probe: Probe, result: Result | None) -> Finding:
-    if not address.admits(probe):
-        return Finding(probe, None, "allow admits no machine that could try it")
+    if obstacle := address.find_obstacle(probe):
+        return Finding(probe, None, obstacle)
     if result is None:
         return Finding(probe, None, f"{probe.source.name} could not be asked to try it")
     return Finding(probe, *_judge_result(address.route, result), result.outcome)
@@ -183,7 +185,9 @@ def identify_firewalls(cluster: Cluster, machines: Iterable[str]) -> dict[str, F
 
 def _run_probes(cluster: Cluster, addresses: Sequence[Address], probes: Sequence[list[Probe]]) -> list[list[Finding]]:
     pairs = list(zip(addresses, probes, strict=True))
-    attempts = list(dict.fromkeys(one.build_attempt(probe) for one, own in pairs for probe in own if one.admits(probe)))
+    attempts = list(
+        dict.fromkeys(one.build_attempt(probe) for one, own in pairs for probe in own if not one.find_obstacle(probe))
+    )
     results: dict[Attempt, Result] = {}
     with suppress(CtlError):  # the release is up all the same, and each verdict says that nothing was tried
         results = {attempts[index]: result for index, result in connect(cluster, attempts).items()}
