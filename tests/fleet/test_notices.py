@@ -169,32 +169,45 @@ def test_a_problem_is_told_when_it_lasts_and_over_when_it_stays_away() -> None:
     # seen now and then for 200 s, as a unit that is up in between, and then no more
     for moment in range(0, 400, 10):
         seen = n.observe(seen, [problem] if moment <= 200 and moment % 50 == 0 else [], moment, 1000 + moment)
-        told += [moment] if n.due(seen, moment) else []
+        told += [moment] if n.due(seen) else []
     assert (told[0], told[-1]) == (100, 280)
     seen = n.observe({}, [problem], 0, 1000)
-    assert n.due(seen, 100) == (replace(problem, text="it ends?[2J", since=1000),)
+    assert n.due(n.observe(seen, [], 80, 1080)) == n.due(n.observe(seen, [problem], 80, 1080)) == ()
+    seen = n.observe(n.observe(seen, [problem], 50, 1050), [problem], 100, 1100)
+    assert n.due(seen) == (replace(problem, text="it ends?[2J", since=1000),)
+
+
+def test_two_holders_of_a_floating_address_are_a_notice() -> None:
+    def list_texts(*held: str) -> list[str]:
+        machines = (Machine(one, name=one[0], floating=(address,)) for one, address in zip((A, B), held, strict=True))
+        records = {f"presence__{one.id}": encode_machine(one) for one in machines}
+        return [notice.text for notice in n.list_double_holders(image(**records))]
+
+    assert list_texts("192.0.2.100", "192.0.2.101") == []
+    (text,) = list_texts("192.0.2.100", "192.0.2.100")
+    assert text.startswith("2 machines have the floating address 192.0.2.100 at once (a, b): let VRRP pass")
 
 
 def test_another_engine_goes_on_with_what_was_told() -> None:
     old = n.Notice("unit", "u", "old", since=7)
     seen = n.remembered([old], 0)
     seen = n.observe(seen, [n.Notice("unit", "u", "new", lasts=600)], 10, 1000)
-    assert [(notice.text, notice.since) for notice in n.due(seen, 10)] == [("new", 7)]
+    assert [(notice.text, notice.since) for notice in n.due(seen)] == [("new", 7)]
 
 
 def test_nobody_knows_whether_warnings_of_an_absent_machine_are_over() -> None:
     seen = n.remembered([n.Notice("machine", "a disk", "full", machine=A)], 0)
     for moment in range(10, 500, 10):
         seen = n.observe(seen, [], moment, 0, away=[A])
-    assert n.due(seen, 500)
+    assert n.due(seen)
     assert not n.observe(seen, [], 500 + n.OVER, 0)
 
 
 def test_a_machine_that_is_back_is_not_to_be_drained() -> None:
     (gone,) = n.of_machines({A: "one/10.0.0.1"}, Image(KEYS, ()))
-    seen = n.observe({}, [gone], 0, 0)
-    assert [notice.key for notice in n.due(seen, n.LATER, [B])] == [gone.key]
-    assert n.due(seen, n.LATER, [A, B]) == ()
+    seen = {gone.key: n.Seen(gone, 0, n.LATER)}
+    assert [notice.key for notice in n.due(seen, [B])] == [gone.key]
+    assert n.due(seen, [A, B]) == ()
 
 
 async def test_a_member_of_etcd_that_is_no_machine_is_heard_and_gets_no_units() -> None:

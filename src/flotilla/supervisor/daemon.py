@@ -4,7 +4,7 @@
 """flotilla-supervisor.service: wires the parts together, and answers requests at its control socket.
 
 A request and its answer are one line of JSON each. ``action`` is ``report``, ``engine``, ``outdated``, ``resources``,
-``firewall``, ``create``, ``release`` or ``fence``. To ``health`` there is a line at each change, for as long
+``firewall``, ``call``, ``create``, ``release`` or ``fence``. To ``health`` there is a line at each change, for as long
 as it is read. Units use calls.py.
 """
 
@@ -30,6 +30,7 @@ from urllib.parse import urlsplit
 from .. import etcd as e
 from ..common import codec
 from ..common.config import Config, ConfigError, load
+from ..common.machine_calls import decode_request
 from ..common.network import (
     PROXY_DOWN,
     SETTINGS_FILE,
@@ -47,13 +48,13 @@ from ..fleetd.cluster.model import Target, Unit
 from ..fleetd.host.supervisor_client import HEARTBEAT
 from ..spec.container import ContainerConfig
 from ..spec.replica import OneOff
-from . import draining, resources
+from . import diagnosis, draining, resources
 from .containers import Containers
 from .engine import Engine
 from .factory import Factory
 from .images import prune_images
 from .inspection import Inspection
-from .network import announcer, checks, haproxy, kernel, leases, mesh, port_links, probe, proxy
+from .network import announcer, checks, floating, haproxy, kernel, leases, mesh, port_links, probe, proxy
 from .network.awaited import AwaitedReplicas, read_placement
 from .network.connections import Connections
 from .network.forwarder import Forwarder
@@ -398,6 +399,7 @@ class Supervisor:
                 self._containers.unhealthy,
                 self._containers.paused,
                 self._factory.files.written,
+                floating.list_held(),
             )
             if health != told or time.monotonic() >= due:
                 told, due = health, time.monotonic() + HEARTBEAT
@@ -422,7 +424,7 @@ class Supervisor:
         if doubtful := {one: peer for one, peer in present.items() if not self._links.get(one, Link("", "")).mtu}:
             self._links |= await probe.measure(doubtful, self._mesh.mtu)
         errors = errors or [job.error for job in self._jobs if job.error]
-        return NetworkReport(
+        report = NetworkReport(
             tuple(filter(None, (*errors, self._engine_error))),
             {application: tuple(dict.fromkeys(texts)) for application, texts in self._proxy.errors.items()},
             self._own.subnet,
@@ -431,6 +433,7 @@ class Supervisor:
             tuple(self._links[machine] for machine in sorted(present) if machine in self._links),
             view.endpoints[self._machine],
         )
+        return await probe.try_containers(report, view)
 
     async def _answer(self, request: dict[str, Any]) -> dict[str, Any]:
         action = request["action"]
@@ -440,6 +443,9 @@ class Supervisor:
             return codec.encode(await resources.list_resources(self._engine))
         if action == "firewall":
             return {"has_firewall": await kernel.has_foreign_firewall()}
+        if action == "call":
+            held = list(self._containers.leases.values())
+            return codec.encode(await diagnosis.answer(decode_request(request["request"]), self.view(), held))
         if action == "create":
             return {"container": await self._factory.create_one_off(codec.decode(OneOff, request["one_off"]))}
         if action == "outdated":
