@@ -192,7 +192,7 @@ test-upgrade: venv apt-lists base ## site.yml of a copy with a higher version re
 	$(BIN)/pytest -v tests/upgrade
 
 .PHONY: test-network
-test-network: venv apt-lists base ## names, isolation, routes, NAT and faults of the network, with docker and podman: about ten minutes
+test-network: venv apt-lists base ## names, isolation, routes, NAT and faults of the network, with docker and podman: about 40 minutes
 	$(BIN)/pytest -v tests/network
 
 .PHONY: test-volumes

@@ -11,7 +11,7 @@ from pathlib import Path
 import yaml
 from support import peers
 from support.lab import Lab, unchanged, words
-from support.peers import Application, peer
+from support.peers import PEER, Application, peer
 from support.wait import wait
 
 OUTER = "203.0.113.12"
@@ -55,9 +55,13 @@ def test_a_closed_port_is_refused_and_machines_behind_nat_join(tmp_path: Path) -
         assert unchanged(lab.play("site.yml", inventory=inventory))
         peers.prepare(lab)
         shop, names = Application(lab, tmp_path / "shop"), ["one", "two", "three"]
-        shop.deploy({name: peer(name) for name in names}, {name: number for number, name in enumerate(names, 1)})
+        services = {name: peer(name, ports=[f"808{number}:7000"]) for number, name in enumerate(names, 1)}
+        shop.deploy(services, {name: number for number, name in enumerate(names, 1)})
         for client in names:
             assert shop.ask(client, *(f"{name}:7000" for name in names)) == names
+        # at the outer address, for a service on each machine: that of the client, the one behind NAT, the closed one
+        asked = f"LINE=who python3 {PEER} ask tcp {OUTER}:8081 {OUTER}:8082 {OUTER}:8083"
+        assert lab.on(first, asked).split() == [lab.address(first)] * 3
 
         # A revoked machine is out, though it still runs.
         shop.flotilla("down")
@@ -71,6 +75,7 @@ def test_a_closed_port_is_refused_and_machines_behind_nat_join(tmp_path: Path) -
 
         lab.play("reset.yml", inventory=inventory, reset_confirm="flotilla")
         left = lab.on(first, "ip -brief link; nft list tables; iptables-save; ip route show table all; ls /var/lib")
+        assert len(lab.on(first, "ip rule").splitlines()) == 3
         assert "flotilla" not in left
 
 
