@@ -25,7 +25,7 @@ from support.wait import wait
 
 HOST = "shop.example"
 #: More than HAProxy could keep for another try.
-BODY = b"x" * 20_000
+BODY = b"x" * 100_000
 
 
 class Answer(NamedTuple):
