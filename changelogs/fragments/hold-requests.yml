@@ -1,3 +1,4 @@
+---
 minor_changes:
   - routes - HTTP requests wait, for up to 120 seconds, while the only replica of their service is updated, restarted or moved, and no
     longer get 503. A service that is stopped or has crashed still fails at once.
