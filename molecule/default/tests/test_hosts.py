@@ -133,6 +133,8 @@ def test_no_port_is_open_that_nobody_asked_for(host: Host) -> None:
         ("tcp", address, 2382, "systemd"),
         # answers nobody who has no key of a machine
         ("udp", "any", 51871, "wireguard-go"),
+        # the kernel's VXLAN for published ports, which cannot be bound to the tunnel: the rule below closes it
+        ("udp", "any", 61954, ""),
         # the resolver, for containers
         ("tcp", "10.67.0.1", 61953, "supervisor"),
         ("udp", "10.67.0.1", 61953, "supervisor"),
@@ -150,3 +152,6 @@ def test_no_port_is_open_that_nobody_asked_for(host: Host) -> None:
             continue
         found.add((protocol, where, int(port), process[0].split('"')[1] if process else ""))
     assert found == wanted
+    rules = [line.strip() for line in host.check_output("nft list chain inet flotilla-network input").splitlines()]
+    assert rules[3].startswith('udp dport 61954 iifname "flotilla-mesh" ip saddr ')
+    assert rules[4] == "udp dport 61954 drop"
