@@ -204,6 +204,9 @@ class Supervisor:
         for work in (self._cleanup, self._routes, self._gateway, self._silence):
             work.kick()
 
+    async def _await_change(self) -> None:
+        await self._health_changed.wait()
+
     def _on_vitals(self) -> None:
         self._containers.note_engine(self._vitals.has_no_engine)
         self._on_change()
@@ -472,7 +475,7 @@ class Supervisor:
         """Begin once it is known what runs; until then systemd holds queries and requests."""
         await _within(ETCD_SECONDS, self._registry.is_current.wait(), self._containers.is_known.wait())
         self._repair()
-        held = HeldQueries(self.view, lambda: self._health_changed.wait(), self._routes.done)
+        held = HeldQueries(self.view, self._await_change, self._routes.done)
         resolver = Resolver(self.view, held)
         works: list[Awaitable[object]] = [job.run() for job in (*self._local_jobs, self._drains.job)]
         for one in sockets:
