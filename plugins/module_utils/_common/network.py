@@ -277,6 +277,11 @@ class Route:
         return range(self.port, self.port + self.count)
 
     @property
+    def ports_text(self) -> str:
+        """Its port or range, such as "80" or "30000-30009"."""
+        return f"{self.port}-{self.ports[-1]}" if self.count > 1 else str(self.port)
+
+    @property
     def targets(self) -> range:
         return range(self.target, self.target + self.count)
 

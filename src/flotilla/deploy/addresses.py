@@ -70,7 +70,7 @@ class Address:
         """What a client is given, such as ``https://shop.example/api`` or ``192.0.2.1:5000-5009/udp``."""
         route, first = self.route, min(self.machines, key=lambda one: one.name, default=None)
         host = route.host or self.bound or self.floating or (first.address if first else "MACHINE")
-        place = f"{_bracket(host)}:{route.port}" + f"-{route.ports[-1]}" * (route.count > 1)
+        place = f"{_bracket(host)}:{route.ports_text}"
         if route.mode != "http":
             return place + "/udp" * (route.mode == "udp")
         is_usual = route.host and route.port == (HTTPS if route.tls else HTTP)

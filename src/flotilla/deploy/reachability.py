@@ -136,7 +136,7 @@ def _is_suspect(address: Address, finding: Finding, is_new: bool) -> bool:
 def _advise_on_firewall(route: Route, firewall: Firewall, findings: Sequence[Finding]) -> Iterator[str]:
     """Yield what to do on machines that have the same firewall, or none."""
     names, has_failed = _name_targets(findings), any(one.answers is False for one in findings)
-    port = f"{route.protocol.upper()} port {route.port}" + f"-{route.ports[-1]}" * (route.count > 1)
+    port = f"{route.protocol.upper()} port {route.ports_text}"
     if firewall.name:
         command = firewall.render_opening(route.protocol, route.ports)
         # the kernel refuses a connection to a service that does not listen just as a firewall may

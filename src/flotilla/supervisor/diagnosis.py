@@ -35,7 +35,7 @@ async def _make(attempt: Attempt, index: int, view: View, leases: Collection[Lea
     # in the machine's own network a container has the services' addresses in /etc/hosts
     if not (services := view.names(attempt.client).get(attempt.address)):
         return Result(index, FAILED, error=f"{attempt.client} has no name {attempt.address}")
-    return await attempts.make(replace(attempt, address=view.settings.service_address(services[0].number)), index)
+    return await attempts.make(replace(attempt, address=view.address_of(services[0].name)), index)
 
 
 async def _list_ports(services: Collection[str], leases: Collection[Lease]) -> dict[str, tuple[int, ...]]:

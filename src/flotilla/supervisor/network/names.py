@@ -44,6 +44,6 @@ def addresses(view: View, client: Endpoint, name: str) -> list[str] | None:
 def name_of(view: View, client: Endpoint, address: str) -> str:
     """Return the name of a container or service that the client can reach at this address, or ""."""
     for service in sorted(view.reachable(client.service)):
-        if address == view.settings.service_address(view.services[service].number):
+        if address == view.address_of(service):
             return service
     return next((one.names[0] for one in _neighbours(view, client) if one.address == address and one.names), "")

@@ -48,7 +48,7 @@ def _is_for_others(route: Route) -> bool:
 
 def _match(route: Route) -> str:
     address = f"ip daddr {route.address} " if route.address not in ("", "0.0.0.0") else ""
-    return f"{address}{route.protocol} dport {route.port}" + f"-{route.ports[-1]}" * (route.count > 1)
+    return f"{address}{route.protocol} dport {route.ports_text}"
 
 
 def _list_replicas(view: View, route: Route) -> list[str]:

@@ -191,8 +191,8 @@ class Proxy:
         of_udp = (route for _application, route in served if route.mode == "udp" and route.service in view.services)
         taken = self._udp.serve({route: view.address_of(route.service) for route in of_udp})
         for application, route in (one for one in served if one[1] in taken):
-            ports = f"{route.port}" + f"-{route.ports[-1]}" * (route.count > 1)
-            errors.setdefault(application, []).append(f"cannot listen at port {ports}/udp ({taken[route]}): {_FREE_IT}")
+            error = f"cannot listen at port {route.ports_text}/udp ({taken[route]}): {_FREE_IT}"
+            errors.setdefault(application, []).append(error)
         return [one for one in served if one[1] not in taken], errors
 
     def _certificates(self, served: Sequence[Served]) -> dict[str, str]:
