@@ -260,11 +260,11 @@ class FakeMachine:
         ttl: int = 2,
         prefix: str = "/t/",
         users: dict[str, tuple[str, str]] | None = None,
-        patience: float = 1.0,
+        patience: float = 10.0,
     ) -> None:
         """``users``: name and password of the etcd users of machine, engine and api; None: nobody.
 
-        ``patience``: seconds for an answer of etcd.
+        ``patience``: seconds for an answer of etcd. Tests in which etcd hangs give fewer.
         """
         self.patience = patience
         self.users = users or {}

@@ -162,11 +162,11 @@ class ReleaseCluster:
 
     async def start(self) -> None:
         prefix = f"/{self._folder.name}/"
-        self.machines = [FakeMachine(one, [self._url], self._folder / one, 3, prefix, patience=10) for one in "abc"]
+        self.machines = [FakeMachine(one, [self._url], self._folder / one, 3, prefix) for one in "abc"]
         for machine in self.machines:
             await self._boot(machine)
         # the API has a connection of its own, which outlives any machine
-        self._api = FakeMachine("f", [self._url], self._folder / "f", prefix=prefix, patience=10)
+        self._api = FakeMachine("f", [self._url], self._folder / "f", prefix=prefix)
         self.store = ReleaseStore(FileStore(self._api.etcd, self._api.keys, self._cipher))
         self.api: Registry = self._api.registry
         self.api.execute = self.execute  # type: ignore[method-assign]

@@ -40,7 +40,7 @@ async def pair(etcd_process: EtcdProcess, tmp_path: Path) -> AsyncIterator[Pair]
     prefix = f"/{tmp_path.name}/"
     b = FakeMachine("b", [etcd_process.url], tmp_path / "b", ttl=TTL, prefix=prefix)
     await b.start()
-    made = Pair(FakeMachine("a", [proxy.url], tmp_path / "a", ttl=TTL, prefix=prefix), b, proxy)
+    made = Pair(FakeMachine("a", [proxy.url], tmp_path / "a", ttl=TTL, prefix=prefix, patience=1), b, proxy)
     await wait_async("b leads", 15, lambda: b.engine.leading)
     await made.a.start()
     await wait_async("a is present", 15, lambda: made.a.presence.lease is not None)

@@ -89,8 +89,8 @@ class EtcdProcess:
 
 
 def running_etcd(directory: Path, *flags: str) -> Iterator[EtcdProcess]:
-    """A running etcd for a fixture."""
-    server = EtcdProcess(debian.program("etcd", "etcd-server"), directory, *flags)
+    """A running etcd for a fixture. It does not wait for the disk, which other tests can keep busy for seconds."""
+    server = EtcdProcess(debian.program("etcd", "etcd-server"), directory, "--unsafe-no-fsync", *flags)
     server.start()
     try:
         yield server

@@ -38,7 +38,7 @@ def own_etcd(tmp_path: Path) -> Iterator[EtcdProcess]:
 
 @pytest.fixture
 async def machine(own_etcd: EtcdProcess, tmp_path: Path) -> AsyncIterator[FakeMachine]:
-    made = FakeMachine("a", [own_etcd.url], tmp_path / "a", ttl=10, patience=10)
+    made = FakeMachine("a", [own_etcd.url], tmp_path / "a", ttl=10)
     yield made
     await made.stop()
 
