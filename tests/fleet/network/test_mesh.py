@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from network_views import PEERS, SETTINGS
 
-from flotilla.supervisor.network import mesh
+from flotilla.supervisor.network import mesh, system
 from flotilla.supervisor.network.system import CommandError
 
 
@@ -28,6 +28,7 @@ async def test_wg_gets_a_key_that_apparmor_lets_it_read(monkeypatch: pytest.Monk
         return "(none)\t(none)\t0\toff\n" if "dump" in words else ""
 
     monkeypatch.setattr(mesh, "run", run)
+    monkeypatch.setattr(system, "run", run)
     for machine in "ab":
         await mesh.Mesh(SETTINGS, machine).apply(PEERS[machine], {}, {})
     assert len({*read}) == 2  # also from one cloned disk
@@ -46,5 +47,6 @@ async def test_a_machine_that_got_another_subnet_gives_up_its_old_address(monkey
         return "(none)\t(none)\t0\toff\n" if "dump" in words else ""
 
     monkeypatch.setattr(mesh, "run", run)
+    monkeypatch.setattr(system, "run", run)
     await mesh.Mesh(SETTINGS, "b").apply(PEERS["b"], {"c": PEERS["c"]}, {})
     assert [one for one in changes if "delete" in one] == ["address delete 10.68.0.1/32 dev flotilla-mesh"]

@@ -16,7 +16,7 @@ from typing import Any
 
 from ...common.connections import FIREWALLD, IPTABLES, NFTABLES, UFW, Firewall
 from ...common.network import BRIDGE, INTERFACES
-from .system import CommandError, run
+from .system import CommandError, ask_ip, run
 
 log = logging.getLogger(__name__)
 
@@ -67,7 +67,7 @@ async def release_interfaces() -> None:
 
 async def _find_uplink_zone() -> str:
     """Return the zone that an interface with a default route is bound to, or ""."""
-    bound, routes = await _list_bindings(), json.loads(await run("ip", "-json", "route", "show", "default") or "[]")
+    bound, routes = await _list_bindings(), await ask_ip("route", "show", "default")
     return next((bound[route["dev"]] for route in routes if route.get("dev") in bound), "")
 
 

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from ...common.atomic_file import write_atomic
 from ...common.network import KEY_DIRECTORY, MESH, NetworkSettings, Peer
-from .system import CommandError, run, succeeds
+from .system import CommandError, ask_ip, run, succeeds, tell_ip
 
 log = logging.getLogger(__name__)
 
@@ -38,16 +38,14 @@ def _endpoint(peer: Peer) -> str:
 
 async def uplink_mtu() -> int:
     """Return the smallest MTU of the interfaces that have a default route, and at most 1500."""
-    routes = [
-        route for family in ("-4", "-6") for route in json.loads(await run("ip", family, "-json", "route") or "[]")
-    ]
+    routes = [route for family in ("-4", "-6") for route in await ask_ip(family, "route")]
     names = {route["dev"] for route in routes if route.get("dst") == "default" and "dev" in route}
     return min([1500, *(int(Path(f"/sys/class/net/{name}/mtu").read_text("ascii")) for name in names)])
 
 
 async def _list_addresses() -> list[str]:
     """Return the interface's IPv4 addresses as ADDRESS/LENGTH. A restored etcd may have changed the machine's."""
-    links = json.loads(await run("ip", "-4", "-json", "address", "show", "dev", MESH) or "[]")
+    links = await ask_ip("-4", "address", "show", "dev", MESH)
     return [f"{one['local']}/{one['prefixlen']}" for link in links for one in link.get("addr_info", ())]
 
 
@@ -82,7 +80,7 @@ class Mesh:
         settings, info = self._settings, None
         # there is none yet
         with suppress(CommandError):
-            info = json.loads(await run("ip", "-details", "-json", "link", "show", MESH))[0].get("linkinfo", {})
+            info = (await ask_ip("-details", "link", "show", MESH))[0].get("linkinfo", {})
         kind, port = (info or {}).get("info_kind"), (info or {}).get("info_data", {}).get("port")
         if kind in ("wireguard", "tun") if settings.encryption else (kind, port) == ("vxlan", settings.port):
             return
@@ -139,11 +137,11 @@ class Mesh:
             if not settings.encryption:
                 lines.append(f"neighbour replace {peer.gateway} lladdr {derive_mac(peer)} dev {MESH} nud permanent")
         lines += [f"route replace {network} {way}" for network, way in wanted.items()]
-        present = json.loads(await run("ip", "-4", "-json", "route", "show", "dev", MESH) or "[]")
+        present = await ask_ip("-4", "route", "show", "dev", MESH)
         lines += [f"route delete {route['dst']} dev {MESH}" for route in present if route["dst"] not in wanted]
         # last, as routes go with their source address
         lines += [f"address delete {one} dev {MESH}" for one in await _list_addresses() if one != f"{own.gateway}/32"]
-        await run("ip", "-batch", "-", text="".join(f"{line}\n" for line in lines))
+        await tell_ip(lines)
 
 
 async def remove_link() -> None:

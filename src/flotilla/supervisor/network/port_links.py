@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
@@ -21,7 +20,7 @@ from ...common.network import (
 )
 from .mesh import derive_mac, set_destinations
 from .port_rules import MARK, MARK_MASK, derive_mark
-from .system import run, succeeds
+from .system import ask_ip, succeeds, tell_ip
 
 #: Of the first routing rule. Tailscale's begin at 5210, and its subnet routes may cover the network's addresses.
 PRIORITY = 4600
@@ -58,30 +57,21 @@ def plan_rules(settings: NetworkSettings, peers: Iterable[Peer]) -> dict[RuleKey
     }
 
 
-async def _batch(lines: Sequence[str]) -> None:
-    if lines:
-        await run("ip", "-4", "-batch", "-", text="".join(f"{line}\n" for line in lines))
-
-
-async def _list(*words: str) -> list[dict[str, str]]:
-    return list(json.loads(await run("ip", "-json", *words) or "[]"))
-
-
 async def _set_rules(wanted: Mapping[RuleKey, str]) -> None:
     def name(key: RuleKey) -> str:
         return f"priority {key[0]}" + f" table {key[1]}" * bool(key[1])
 
-    rules = await _list("-4", "-details", "rule")
+    rules = await ask_ip("-4", "-details", "rule")
     own = (one for one in rules if int(one["priority"]) in _PRIORITIES and one.get("protocol") == "kernel")
     present = {(int(one["priority"]), one.get("table", "")) for one in own}
     lines = [f"rule delete {name(key)} protocol kernel" for key in present - wanted.keys()]
     # systemd-networkd removes all rules of others but the kernel's
     lines += [f"rule add {name(key)} {text} protocol kernel" for key, text in wanted.items() if key not in present]
-    await _batch(lines)
+    await tell_ip(lines)
 
 
 async def _make_links(own: Peer) -> None:
-    names = {one["ifname"] for one in await _list("-brief", "link")}
+    names = {one["ifname"] for one in await ask_ip("-brief", "link")}
     # Each gets its MAC address at once, as udev replaces a random one.
     mac, lines = f"address {derive_mac(own)}", []
     if PORTS_LINK not in names:
@@ -92,7 +82,7 @@ async def _make_links(own: Peer) -> None:
     lines += [f"link set {PORTS_LINK} {mac} up", *(f"link set {one} arp off up" for one in (ADMIT_OUT, ADMIT_IN))]
     # the loose check of source addresses passes nothing at an interface that has no address
     lines += [f"address replace {RELAY_ADDRESS}/32 dev {one} scope host" for one in _SYSCTLS]
-    await _batch(lines)
+    await tell_ip(lines)
     for link, values in _SYSCTLS.items():
         for key, value in values.items():
             Path("/proc/sys/net/ipv4/conf", link, key).write_text(str(value), "ascii")
@@ -108,10 +98,10 @@ async def apply(settings: NetworkSettings, own: Peer, peers: Sequence[Peer]) -> 
         wanted[peer.subnet, str(_CLIENTS_TABLE)] = wanted["default", str(derive_mark(settings, peer))] = peer.gateway
     for (network, table), gateway in wanted.items():
         lines.append(f"route replace {network} via {gateway} dev {PORTS_LINK} onlink mtu lock 1500 table {table}")
-    routes = await _list("-4", "route", "show", "table", "all", "type", "unicast", "dev", PORTS_LINK)
+    routes = await ask_ip("-4", "route", "show", "table", "all", "type", "unicast", "dev", PORTS_LINK)
     present = {(one["dst"], one.get("table", "main")) for one in routes}
     lines += [f"route delete {network} dev {PORTS_LINK} table {table}" for network, table in present - wanted.keys()]
-    await _batch(lines)
+    await tell_ip(lines)
     await _set_rules(plan_rules(settings, peers))
 
 

@@ -6,10 +6,11 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 import threading
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any, TypeVar
@@ -78,6 +79,17 @@ async def succeeds(*words: str) -> bool:
     except CommandError:
         return False
     return True
+
+
+async def ask_ip(*words: str) -> list[dict[str, Any]]:
+    """Return the links, addresses, routes or rules that ``ip`` lists for these words. Raises OSError."""
+    return list(json.loads(await run("ip", "-json", *words) or "[]"))
+
+
+async def tell_ip(lines: Sequence[str]) -> None:
+    """Run these commands of ``ip`` for IPv4, up to the first that fails. Raises OSError."""
+    if lines:
+        await run("ip", "-4", "-batch", "-", text="".join(f"{line}\n" for line in lines))
 
 
 class Job:
