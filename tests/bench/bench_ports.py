@@ -27,11 +27,14 @@ from meter import BenchError, Lab, Progress, main, metered_lab, write_results
 from support import debian, peers
 
 BEFORE = os.environ.get("BEFORE", "c9fdd6ba")
-ROUNDS, SECONDS = 9, 3
-PUBLISHED, DOCKERS = 8080, 8081
+# Short turns, as the speed of a virtual computer changes from one second to the next.
+ROUNDS, SECONDS = 41, 1
+# Each leads to a port of its own in the container. Else the connections that have ended on one way, and are in
+# TIME_WAIT there, hold up those of the next way that have the same source port. That slows docker's port too.
+NEAR, FAR, DOCKERS = 8080, 8081, 8082
 NGINX = """error_log stderr; pid /tmp/pid; events {} http { access_log off; keepalive_requests 1000000;
 client_body_temp_path /tmp/a; proxy_temp_path /tmp/b; fastcgi_temp_path /tmp/c; uwsgi_temp_path /tmp/d;
-scgi_temp_path /tmp/e; server { listen 80; return 200 ok; } }"""
+scgi_temp_path /tmp/e; server { listen 80; listen 81; listen 82; return 200 ok; } }"""
 #: The options of wrk for each way in which clients ask.
 CLIENTS = {"connections that last": (), "a connection for each request": ("--header", "Connection: close")}
 #: What is measured, and what it is compared with.
@@ -43,13 +46,13 @@ PAIRS = (
 
 
 def deploy(lab: Lab, play: Play) -> None:
-    """Set the hosts up, and have one container behind a published port and behind one of docker."""
+    """Set the hosts up, and have one container behind published ports and behind one of docker."""
     play("site.yml")
     lab.on(lab.hosts[0], "systemctl mask nginx; apt-get install --yes --quiet --no-install-recommends nginx-light")
     lab.on(lab.hosts[0], "cat >/usr/local/lib/nginx.conf", stdin=NGINX)
     peers.prepare(lab)
     command = "nginx -e stderr -c /usr/local/lib/nginx.conf -g 'daemon off;'"
-    ports = [f"{PUBLISHED}:80", {"published": DOCKERS, "target": 80, "mode": "host"}]
+    ports = [f"{NEAR}:80", f"{FAR}:81", {"published": DOCKERS, "target": 82, "mode": "host"}]
     ours = {"web": {"constraints": {"machine_id": lab.machine_id(lab.hosts[0])}}}
     path = lab.folder / "shop/compose.yaml"
     path.parent.mkdir()
@@ -80,11 +83,11 @@ def bench() -> None:
         deploy(old, player(old, f"{tree}/playbooks", **checked_out(Path(tree), BEFORE)))
         places = {"docker's own port": f"{new.addresses[0]}:{DOCKERS}"}
         for suffix, lab in (("", new), (f", {BEFORE}", old)):
-            places[f"at the replica's machine{suffix}"] = f"{lab.addresses[0]}:{PUBLISHED}"
-            places[f"at another machine{suffix}"] = f"{lab.addresses[1]}:{PUBLISHED}"
+            places[f"at the replica's machine{suffix}"] = f"{lab.addresses[0]}:{NEAR}"
+            places[f"at another machine{suffix}"] = f"{lab.addresses[1]}:{FAR}"
         for clients, options in CLIENTS.items():
-            for number in range(ROUNDS):
-                progress.say(f"{clients}: round {number + 1} of {ROUNDS}")
+            progress.say(f"{clients}: {ROUNDS} rounds")
+            for _round in range(ROUNDS):
                 for what, place in places.items():
                     found[f"{what}; {clients}"].append(count_requests(place, options))
     rows = [["requests a second", "ours", "beside", "", "ratio"]]
