@@ -8,3 +8,4 @@ bugfixes:
   - compose - a replica without a health check is up only when it listens at the port of its route, and not after one second. Such a
     service gets new containers at its next deployment.
   - replicas - after a failed update, an old container that was stopped for it gets connections only when it is up again.
+  - routes - requests also wait for a service that listens in another one's network, as behind a VPN client.

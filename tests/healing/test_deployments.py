@@ -19,7 +19,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, NamedTuple
 
 from support.lab import Lab
-from support.peers import Application
+from support.peers import Application, peer
 from support.sick_machines import app, fault
 from support.wait import wait
 
@@ -121,6 +121,36 @@ def test_requests_wait_through_reloads_of_proxies_and_restarts_of_supervisors(sh
         wait("the start", 30, lambda: "activating" in lab.on(host, "systemctl is-active shop-web@1 || :").split())
         lab.on_all("systemctl reload flotilla-proxy; systemctl restart flotilla-supervisor")
         restart.result()
+
+
+def test_requests_wait_for_a_listener_in_the_network_of_another_service(shop: Application, lab: Lab) -> None:
+    def deploy_behind(of_vpn: int, of_web: int) -> None:
+        web = app("web", network_mode="service:vpn", environment={"VERSION": of_web, "START_SECONDS": 4})
+        del web["expose"]
+        services = {"vpn": peer("vpn", environment={"VERSION": of_vpn}), "web": web}
+        services["other"] = peer("other", [7001], network_mode="service:vpn")
+        shop.deploy(services, ours={"vpn": {"listen": [{"host": HOST, "target": 8000}]}})
+
+    deploy_behind(1, 1)
+    wait("its answers", 60, lambda: all(send(one).status == 200 for one in lab.addresses))
+    for what, change in (
+        ("an update of the listener", lambda: deploy_behind(1, 2)),
+        ("a restart of the listener", lambda: shop.flotilla("restart", "web")),
+        ("an update of the network's owner", lambda: deploy_behind(2, 2)),
+    ):
+        with no_request_fails(lab, what, "/slow/2", pause=0.5):
+            change()
+    host = shop.host("vpn")
+    try:
+        with no_request_fails(lab, "a drain"):
+            lab.fleetctl(f"drain {host}")
+    finally:
+        lab.fleetctl(f"undrain {host}")
+    with no_request_fails(lab, "a restart of a service that no route leads to") as answers:
+        shop.flotilla("restart", "other")
+    assert max(one.seconds for one in answers) < 2
+    shop.flotilla("stop", "web")
+    await_refusal(lab, "a stop of the listener", 15)
 
 
 def test_long_requests_are_finished_in_an_update(shop: Application, lab: Lab) -> None:

@@ -130,7 +130,7 @@ class Machine(socketserver.ThreadingUnixStreamServer):
 
     def listen(self, container: str, places: str) -> None:
         table = self.root / f"proc/{self.containers[container]['State']['Pid']}/net/tcp"
-        table.write_text("".join(f"0: {place} 00000000:0000 0A\n" for place in places.split()))
+        table.write_text("".join(f"0: {one} 0:0 0A 0:0 0:0 0 0 0 {hash(one)}\n" for one in places.split()))
 
     def _start(self, known: Json, variables: Json) -> tuple[int, Any]:
         if "REFUSE" in variables:

@@ -130,12 +130,14 @@ class AwaitedReplica:
     """A replica that was healthy when it was stopped for an update, a restart or a move, and is not up again yet.
 
     :ivar run: tells this stop from others of the unit
+    :ivar ports: the TCP ports that have to be open again, if other containers share its network
     """
 
     service: str
     unit: str
     run: str
     is_global: bool = False
+    ports: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True)

@@ -297,10 +297,10 @@ class Containers:
                 self._set(replace(other, leaving=bool(other.pid)))
             self.save()
 
-    def set_leaving(self, container: str) -> None:
-        """Note that a container is about to be stopped."""
+    def set_leaving(self, container: str, owner: str = "") -> None:
+        """Note that a container is about to be stopped, and in which other container's network it listens."""
         if (lease := self.find_lease(container)) and not lease.leaving:
-            self._set(replace(lease, leaving=True))
+            self._set(replace(lease, leaving=True, owner=owner))
             with suppress(OSError):  # a full /run must not keep it from being stopped
                 self.save()
 

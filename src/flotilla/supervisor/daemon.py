@@ -52,6 +52,7 @@ from . import diagnosis, draining, resources
 from .containers import Containers
 from .engine import Engine
 from .factory import Factory
+from .guests import Guests
 from .images import prune_images
 from .inspection import Inspection
 from .network import announcer, checks, floating, haproxy, kernel, leases, mesh, port_links, probe, proxy
@@ -146,7 +147,8 @@ class Supervisor:
         self._routes = Job("run its proxy", self._do_routes)
         self._gateway = Job("run its gateway to etcd", lambda: self._gateway_unit.apply(self.view().etcd_users))
         steps = draining.Steps(self.view, self._tell_others, (self._rules, self._forward, self._routes))
-        self._drains = draining.Drains(self._registry, self._containers, self._awaited, steps)
+        self._guests = Guests(self._containers, self.view, self._on_change)
+        self._drains = draining.Drains(self._registry, self._containers, self._awaited, self._guests, steps)
         self._local_jobs = (self._prepare, self._rules, self._forward, self._cleanup, self._routes, self._gateway)
         self._jobs: tuple[Job, ...] = (
             self._register,
@@ -175,7 +177,8 @@ class Supervisor:
                 etcd_hosts=old.etcd_hosts,
                 silent=self._silence.machines,
             )
-            self._known = self._awaited.complete(self._registry.complete(own))
+            known = self._registry.complete(own)
+            self._known = self._awaited.complete(self._guests.delay(known, self._awaited.list_current(known)))
         return self._known
 
     def _ports(self) -> list[BridgePort]:
@@ -502,7 +505,7 @@ class Supervisor:
         works += [self._registry.run(), self._containers.follow(), self._containers.attach()]
         works += [kernel.watch(self._repair), self._tick(), self._serve(sockets), self._silence.run()]
         works += [self._vitals.run(), self._watch_proxy(), self._replicas.run(), prune_images(self._engine)]
-        works.append(self._factory.files.watch(self._on_change))
+        works += [self._factory.files.watch(self._on_change), self._guests.job.run()]
         tasks = [asyncio.ensure_future(work) for work in (*works, stop.wait())]
         self._on_change()
         await _within(ETCD_SECONDS, self._tunnel.done())

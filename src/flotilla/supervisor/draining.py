@@ -15,11 +15,13 @@ import logging
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from typing import NamedTuple
 
 from ..common.network import DRAIN_SECONDS, READY, DrainReport, Endpoint
 from ..fleetd.runtime.tasks import cancel_and_wait
 from .containers import Containers
+from .guests import Guests
 from .network import proxy
 from .network.awaited import AwaitedReplicas
 from .network.leases import Lease
@@ -78,8 +80,11 @@ class Steps(NamedTuple):
 class Drains:
     """Drains this machine's replicas, and with ``job`` reports on those of all machines."""
 
-    def __init__(self, registry: Registry, containers: Containers, awaited: AwaitedReplicas, steps: Steps) -> None:
+    def __init__(
+        self, registry: Registry, containers: Containers, awaited: AwaitedReplicas, guests: Guests, steps: Steps
+    ) -> None:
         self._registry, self._containers, self._awaited, self._steps = registry, containers, awaited, steps
+        self._guests = guests
         self.job = Job("report on the requests at replicas that stop", self._report)
         self._said = DrainReport()
         self._news = asyncio.Event()
@@ -117,12 +122,23 @@ class Drains:
         while lease.run not in self._fenced:
             await self._news.wait()
 
+    async def _hold_requests(self, stopping: Lease) -> Lease:
+        """Have requests wait for a healthy replica that stops. Returns the container at whose address it answers."""
+        shared = await self._guests.inspect(self._steps.view(), stopping)
+        if stopping.has_endpoint:
+            await self._awaited.add_if_wanted(stopping, shared.ports if shared else ())
+        elif shared and shared.closing:
+            ports = shared.ports if await self._awaited.find_if_wanted(stopping.unit) else shared.ports - shared.closing
+            await self._awaited.add_if_wanted(shared.owner, ports, stopping.run)
+            return shared.owner
+        return stopping
+
     async def _drain(self, before: Lease) -> None:
-        if before.unit and before.state == READY:
-            await self._awaited.add_if_wanted(before)
-        self._containers.set_leaving(before.container)
-        if not self._is_draining(before):
+        served = await self._hold_requests(before) if before.unit and before.state == READY else before
+        self._containers.set_leaving(before.container, "" if served.key == before.key else served.container)
+        if not (served.has_endpoint and self._is_draining(before)):
             return
+        before = replace(before, service=served.service)
         await self._steps.tell_others()
         begun = time.monotonic()
         if self._registry.is_current.is_set():  # else no other machine hears of it

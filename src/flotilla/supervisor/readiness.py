@@ -45,18 +45,19 @@ def _is_loopback(address: str) -> bool:
     return plain.endswith("7F") if len(plain) == 8 else plain == "00000000000000000000000001000000"
 
 
-def _read_ports(pid: int, protocol: str) -> set[int]:
+def read_listeners(pid: int, protocol: str) -> dict[str, int]:
+    """Map the inode of each socket that listens in a process's network, other than on loopback, to its port."""
     rows: list[list[str]] = []
     for table in (protocol, f"{protocol}6"):
         with suppress(OSError):  # it has ended, or there is no IPv6
             rows += map(str.split, (host.PROCESSES / f"{pid}/net/{table}").read_text("ascii").splitlines())
-    places = (row[1].split(":") for row in rows if row[3] == _WAITING[protocol])
-    return {int(port, 16) for address, port in places if not _is_loopback(address)}
+    places = {row[9]: row[1].split(":") for row in rows if row[3] == _WAITING[protocol]}
+    return {inode: int(port, 16) for inode, (address, port) in places.items() if not _is_loopback(address)}
 
 
 async def list_ports(pid: int, protocol: str = "tcp") -> set[int]:
     """Return the ports on which the network namespace of a process listens, other than on loopback."""
-    return await asyncio.to_thread(_read_ports, pid, protocol)
+    return {*(await asyncio.to_thread(read_listeners, pid, protocol)).values()}
 
 
 def _explain_health(container: Inspection) -> str:

@@ -11,18 +11,20 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from network_views import APPLICATIONS, SETTINGS, view
+from network_views import SETTINGS, view
 from support.etcd import EtcdProcess
 from support.wait import wait_async
 
 from flotilla import etcd as e
 from flotilla.common.config import Config
-from flotilla.common.network import ApplicationNetwork, DrainReport, Endpoint, NetworkService
-from flotilla.fleetd.cluster.model import encode_record
+from flotilla.common.network import READY, STARTING, STOPPING, ApplicationNetwork, DrainReport, Endpoint, NetworkService
+from flotilla.fleetd.cluster.model import Target, Unit, encode_record, encode_target, encode_unit
 from flotilla.fleetd.runtime.tasks import cancel_and_wait
-from flotilla.supervisor import draining
+from flotilla.supervisor import draining, host
 from flotilla.supervisor.containers import Containers
 from flotilla.supervisor.engine import Engine
+from flotilla.supervisor.guests import Guests
+from flotilla.supervisor.inspection import JOINS_LABEL, Inspection
 from flotilla.supervisor.network import leases, proxy
 from flotilla.supervisor.network.awaited import AwaitedReplicas
 from flotilla.supervisor.network.registry import Registry
@@ -30,6 +32,7 @@ from flotilla.supervisor.network.view import View
 
 LEASE = leases.Lease("10.68.0.2", "web", "web@1.service", container="c1", pid=7, up=True)
 BUSY, IDLE, EARLIER = DrainReport(busy=(LEASE.run,)), DrainReport(idle=(LEASE.run,)), DrainReport(idle=("c1/6",))
+SERVICE = NetworkService("web", 256, announce=(80, 81))
 SECONDS = 30
 
 
@@ -68,11 +71,13 @@ class Machine:
         self.containers.leases[LEASE.key] = LEASE
         awaited = AwaitedReplicas(self.registry, "a", folder / "awaited", lambda: None)
         steps = draining.Steps(self.view, lambda: asyncio.sleep(0), ())
-        self.drains: draining.Drains = draining.Drains(self.registry, self.containers, awaited, steps)
+        self.awaited, self.guests = awaited, Guests(self.containers, self.view, lambda: None)
+        self.drains: draining.Drains = draining.Drains(self.registry, self.containers, awaited, self.guests, steps)
 
     def view(self) -> View:
         own = leases.endpoints(self.containers.leases.values(), "")
-        return view(*own, present=frozenset("ab"), applications=APPLICATIONS)
+        known = view(*own, present=frozenset("ab"), applications={"shop": ApplicationNetwork((SERVICE,))})
+        return self.guests.delay(known, self.awaited.own)
 
     async def list_busy(self) -> set[str]:
         return self.busy
@@ -89,7 +94,7 @@ async def machine(etcd_process: EtcdProcess, tmp_path: Path, monkeypatch: pytest
     made = Machine(etcd_process.url, tmp_path)
     monkeypatch.setattr(proxy, "list_busy_servers", made.list_busy)
     monkeypatch.setattr(draining, "SILENCE_SECONDS", 600)
-    tasks = [asyncio.create_task(work) for work in (made.registry.run(), made.drains.job.run())]
+    tasks = [asyncio.create_task(work) for work in (made.registry.run(), made.drains.job.run(), made.guests.job.run())]
     await wait_async("it follows etcd", SECONDS, made.registry.is_current.is_set)
     yield made
     await cancel_and_wait(*tasks)
@@ -128,3 +133,59 @@ async def test_an_unhealthy_replica_is_not_drained(machine: Machine) -> None:
     await machine.report_for_b(BUSY)
     machine.containers.leases[LEASE.key] = replace(LEASE, unhealthy=True)
     await asyncio.wait_for(machine.drains.leave("c1"), SECONDS / 2)
+
+
+GUEST = leases.Lease("none/1", "app", "app@1.service", container="c2", pid=8, up=True)
+
+
+def open_ports(*ports: int) -> None:
+    """Have sockets listen in the network of LEASE; the inode of each is its port."""
+    rows = (f"0: 00000000:{port:04X} 00000000:0000 0A 0:0 0:0 0 0 0 {port}\n" for port in ports)
+    (host.PROCESSES / f"{LEASE.pid}/net/tcp").write_text("".join(rows))
+
+
+async def add_guest(machine: Machine, port: int, state: str) -> None:
+    """Add a container that has opened this port in the network of LEASE, and whose unit is to be in this state."""
+    for folder in (f"{LEASE.pid}/net", f"{GUEST.pid}/fd"):
+        (host.PROCESSES / folder).mkdir(parents=True)
+    (host.PROCESSES / f"{GUEST.pid}/cgroup").write_text(GUEST.container)
+    (host.PROCESSES / f"{GUEST.pid}/fd/3").symlink_to(f"socket:[{port}]")
+    open_ports(80, 81, 9100)
+    machine.containers.leases[GUEST.key] = GUEST
+    machine.containers.known["c2"] = Inspection("c2", "app-1", {JOINS_LABEL: LEASE.container}, GUEST.pid)
+    keys = machine.registry.keys
+    for unit, desired in ((LEASE.unit, "launched"), (GUEST.unit, state)):
+        records = {keys.unit(unit): encode_unit(Unit(unit, (), desired)), keys.target(unit): encode_target(Target("a"))}
+        await machine.registry.etcd().txn([], [e.op_put(*pair) for pair in records.items()])
+
+
+@pytest.mark.parametrize(("state", "awaited"), [("launched", (80, 81)), ("loaded", (81,))])
+async def test_a_network_is_drained_for_the_guest_that_listens_and_awaited_until_its_ports_are_open(
+    machine: Machine, state: str, awaited: tuple[int, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(host, "PROCESSES", tmp_path / "proc")
+    await add_guest(machine, 80, state)
+    machine.busy = {f"{LEASE.key}:80"}
+    leaving = asyncio.create_task(machine.drains.leave("c2"))
+    await machine.await_own_report(DrainReport(busy=(GUEST.run,)))
+    assert machine.view().local[LEASE.key].state == STOPPING
+    assert [(one.unit, one.ports) for one in machine.awaited.own] == [(LEASE.unit, awaited)]
+    machine.busy = set()
+    await machine.report_for_b(DrainReport(idle=(GUEST.run,)))
+    await asyncio.wait_for(leaving, SECONDS / 2)
+    open_ports()
+    del machine.containers.leases[GUEST.key]
+    for _look in range(3):
+        assert machine.view().local[LEASE.key].state == STARTING
+        await asyncio.sleep(0.1)
+    open_ports(*awaited)
+    await wait_async("it is up again", SECONDS, lambda: machine.view().local[LEASE.key].state == READY)
+
+
+async def test_a_guest_to_which_no_route_leads_stops_at_once(
+    machine: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(host, "PROCESSES", tmp_path / "proc")
+    await add_guest(machine, 9100, "launched")
+    await asyncio.wait_for(machine.drains.leave("c2"), SECONDS / 2)
+    assert (machine.view().local[LEASE.key].state, machine.awaited.own) == (READY, ())

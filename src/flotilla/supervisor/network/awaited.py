@@ -13,8 +13,9 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
+import math
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -109,20 +110,33 @@ class AwaitedReplicas:
         with suppress(OSError, ValueError):  # there is none after a reboot
             self.own = codec.decode(Endpoints, json.loads(file.read_bytes())).awaited
 
-    async def add_if_wanted(self, lease: Lease) -> None:
+    async def find_if_wanted(self, name: str) -> Unit | None:
+        """Return a unit if it is to run again after its stop; None too if etcd does not tell."""
+        try:
+            async with asyncio.timeout(READ_SECONDS):
+                found = await read_placement(self._registry, name)
+        except (e.EtcdError, RecordError, TimeoutError) as error:
+            log.warning("requests do not wait for %s: %s", name, str(error) or "etcd does not answer")
+            return None
+        return found.unit if found.is_wanted else None
+
+    async def add_if_wanted(self, lease: Lease, ports: Iterable[int] = (), run: str = "") -> None:
         """Have all machines await the replica of a container that is about to stop, if its unit is to run again.
 
         The caller has to mark the container as stopping before it yields, or the replica counts as up again.
+
+        :param run: of the guest in its network, if that is what stops
         """
-        try:
-            async with asyncio.timeout(READ_SECONDS):
-                found = await read_placement(self._registry, lease.unit)
-        except (e.EtcdError, RecordError, TimeoutError) as error:
-            log.warning("requests do not wait for %s: %s", lease.unit, str(error) or "etcd does not answer")
-            return
-        if found.unit and found.is_wanted:
-            self.own += (AwaitedReplica(lease.service, lease.unit, lease.run, found.unit.is_global),)
+        if unit := await self.find_if_wanted(lease.unit):
+            self.own += (
+                AwaitedReplica(lease.service, lease.unit, run or lease.run, unit.is_global, (*sorted(ports),)),
+            )
             self._save()
+
+    def list_current(self, view: View) -> tuple[AwaitedReplica, ...]:
+        """Return the replicas that a view's machines and this one await, without those whose time is up."""
+        now = time.monotonic()
+        return tuple(one for one in (*view.awaited_replicas, *self.own) if now < self._ends.get(one, math.inf))
 
     def complete(self, view: View) -> View:
         """Return a view with this machine's awaited replicas too, and without those whose time is up."""
@@ -136,8 +150,7 @@ class AwaitedReplicas:
                 self._remove(replica)
             elif replica not in self._followers:
                 self._followers[replica] = loop.create_task(self._follow(replica))
-        awaited = (one for one in (*view.awaited_replicas, *self.own) if now < self._ends[one])
-        return with_awaited(view, tuple(awaited))
+        return with_awaited(view, self.list_current(view))
 
     def _is_up(self, replica: AwaitedReplica, view: View) -> bool:
         machines = {self._machine} if replica.is_global else {self._machine, *view.present}

@@ -9,7 +9,7 @@ is free goes to another replica as late as possible, as they may not have heard 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network
@@ -32,6 +32,7 @@ class Lease:
     :ivar paused: whether somebody has paused it, which makes it ``unhealthy`` too
     :ivar up: whether its unit has said that it is up
     :ivar leaving: whether it is about to be stopped
+    :ivar owner: while it is, the container in whose network it listens, and which is drained in its place
     """
 
     key: str
@@ -46,6 +47,12 @@ class Lease:
     up: bool = False
     leaving: bool = False
     paused: bool = False
+    owner: str = ""
+
+    @property
+    def has_endpoint(self) -> bool:
+        """Whether connections can lead to it, which they cannot without a network, or in another container's."""
+        return not self.key.startswith("none/")
 
     @property
     def has_address(self) -> bool:
@@ -105,17 +112,19 @@ def derive_mac(address: str) -> str:
     return f"02:42:{IPv4Address(address).packed.hex(':')}"
 
 
-def endpoints(leases: Iterable[Lease], machine_address: str) -> tuple[Endpoint, ...]:
+def endpoints(leases: Collection[Lease], machine_address: str) -> tuple[Endpoint, ...]:
     """Return the endpoints of the containers that can have connections."""
+    guests = {one.owner: one for one in leases if one.owner and one.state == STOPPING}
     return tuple(
         Endpoint(
             lease.key if lease.has_address else machine_address,
             lease.service,
             lease.unit,
             lease.names,
-            lease.state,
-            lease.run if lease.is_draining else "",
+            listener.state,
+            listener.run if listener.is_draining else "",
         )
         for lease in sorted(leases, key=lambda one: one.key)
-        if lease.state and not lease.key.startswith("none/")
+        if lease.state and lease.has_endpoint
+        for listener in [guests.get(lease.container, lease) if lease.state == READY else lease]
     )
