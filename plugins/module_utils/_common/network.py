@@ -225,6 +225,8 @@ class RouteOptions:
 
 
 NO_OPTIONS = RouteOptions()
+#: What stands for all addresses of a machine, for those of IPv4, and for those of IPv6.
+ALL_ADDRESSES = ("", "0.0.0.0", "::")
 
 
 @dataclass(frozen=True)
@@ -295,6 +297,15 @@ class Route:
         """
         return not self.host, "*" in self.host, -len(self.path), self.options.guards
 
+    @property
+    def is_bound(self) -> bool:
+        """Whether it listens at one address, and not at all addresses of one or both versions of IP."""
+        return self.address not in ALL_ADDRESSES
+
+    def listens_at(self, address: str) -> bool:
+        """Return whether an IP address is among its own."""
+        return self.address in ("", address, "::" if ":" in address else "0.0.0.0")
+
     def takes_host(self, host: str) -> bool:
         """Return whether it fits all requests of another route's ``host``."""
         return self.host in ("", host) or (bool(host) and self.host == f"*.{host.partition('.')[2]}")
@@ -304,12 +315,13 @@ class Route:
         first = max(self.port, other.port)
         if first >= min(self.port + self.count, other.port + other.count) or self.protocol != other.protocol:
             return ""
-        if self.address and other.address and self.address != other.address:
+        if not (self.listens_at(other.address) or other.listens_at(self.address)):
             return ""
         if (self.host or self.path) and (self.host, self.path) == (other.host, other.path):
             return f"the path {self.host}{self.path}" if self.path else f"the host name {self.host}"
         shares = self.mode == other.mode == "http" and (self.address, self.tls) == (other.address, other.tls)
-        return "" if shares and (self.host, self.path) != (other.host, other.path) else f"port {first}"
+        port = f"port {first}{'/udp' * (self.mode == 'udp')}"
+        return "" if shares and (self.host, self.path) != (other.host, other.path) else port
 
 
 @codec.exact

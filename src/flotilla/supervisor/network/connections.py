@@ -8,12 +8,14 @@ from __future__ import annotations
 import re
 import socket
 import struct
-from collections.abc import Iterable, Iterator, Set
+from collections.abc import Collection, Iterable, Iterator, Set
 from contextlib import suppress
+from ipaddress import ip_address, ip_network
 from typing import NamedTuple
 
 from ...common.network import Route
 from . import rules
+from .checks import is_within
 from .system import CommandError, run
 from .view import View
 
@@ -108,6 +110,23 @@ async def end_untranslated(routes: Iterable[Route]) -> None:
             one.asked for one in flows if one.asked == one.server and one.seen == one.client and one.asked[1] in ports
         }:
             await _call("-D", "-p", "udp", "--orig-dst", address, "--dport", str(port), "--reply-src", address)
+
+
+def _admits(route: Route, client: str, asked: Place) -> bool:
+    allow = route.options.allow
+    is_allowed = not allow or any(ip_address(client) in ip_network(one) for one in allow)
+    return asked[1] in route.ports and route.listens_at(asked[0]) and is_allowed
+
+
+async def end_unadmitted(former: Collection[Route], view: View) -> None:
+    """End the connections of these former routes that no route of a view admits. Raises OSError."""
+    routes = [route for network in view.applications.values() for route in network.routes]
+    for protocol in {route.protocol for route in former}:
+        had, has = ([one for one in some if one.protocol == protocol] for some in (former, routes))
+        for client, asked in {(one.client[0], one.asked) for one in await _call("-L", "-p", protocol, "--dst-nat")}:
+            was, still = (any(_admits(one, client, asked) for one in some) for some in (had, has))
+            if was and not still and not is_within(asked[0], view.settings.service_range):
+                await _call("-D", "-p", protocol, "-s", client, "-d", asked[0], "--dport", str(asked[1]), "--dst-nat")
 
 
 class Connections:
