@@ -15,3 +15,5 @@ bugfixes:
   - network - a client that has closed its sending side gets an answer that takes more than a minute.
   - network - a machine that returns gets no connections for the containers of its last boot.
   - network - a route in another routing table, as Tailscale has them, no longer takes the containers' addresses.
+  - compose - a port at ``0.0.0.0`` is closed for IPv6, and one at ``[::]`` for IPv4. A file may have both.
+  - flotilla - it brings ``cryptography`` along, without which it refused routes with their own certificates.

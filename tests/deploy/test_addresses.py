@@ -62,6 +62,8 @@ class Machines(Cluster):
         ({"port": 81}, "http://192.0.2.1:81"),
         ({"port": 81, "mode": "tcp", "address": "127.0.0.1"}, "127.0.0.1:81"),
         ({"port": 81, "mode": "udp", "count": 500}, "192.0.2.1:81-580/udp"),
+        ({"port": 81, "mode": "tcp", "address": "0.0.0.0"}, "192.0.2.1:81"),
+        ({"port": 81, "mode": "tcp", "address": "::"}, "MACHINE:81"),
         ({"port": 81, "address": "2001:db8::1"}, "http://[2001:db8::1]:81"),
         ({"host": "shop.example"}, "http://shop.example"),
         ({"host": "shop.example", "port": 81, "path": "/api"}, "http://shop.example:81/api"),
@@ -102,6 +104,20 @@ def test_a_floating_address_is_tried_from_two_machines_as_one_may_hold_it() -> N
     (verdict,) = try_addresses(machines, release, make_state())
     assert (verdict.url, verdict.answers) == ("http://192.0.2.100:80", False)
     assert "the floating address 192.0.2.100 leads to no machine" in verdict.advice[0]
+
+
+def test_a_port_is_tried_at_the_floating_address_of_its_application() -> None:
+    ports = {"name": "ports", "listen": [{"service": "web", "port": 81, "mode": "tcp"}]}
+    sites = {"name": "sites", "listen": [{"service": "web"}], "floating": {"address": "192.0.2.100"}}
+    release = service_plan([{"name": "web", "image": "web", "announce": 80}], [], "g", [ports, sites]).plan.release
+    verdicts = try_addresses(machines := Machines(), release, make_state())
+    assert "192.0.2.100:81" in {one.url for one in verdicts}
+    assert ("192.0.2.100", 81) in {(one.address, one.port) for one in machines.attempts}
+
+
+def test_a_port_for_ipv6_alone_is_not_tried_by_ipv4() -> None:
+    verdict = (machines := Machines()).judge(replace(PORT, address="::"))
+    assert (verdict.answers, machines.attempts) == (None, [])
 
 
 def test_a_large_cluster_is_sampled_anew_with_each_release() -> None:

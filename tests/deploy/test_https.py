@@ -67,7 +67,7 @@ def test_hosts_share_a_port_and_have_services_of_their_own() -> None:
     assert any(
         line.startswith(f"bind :443 ssl crt-list {haproxy.certificate_list('', 443)} strict-sni ") for line in port
     )
-    assert any(line.startswith("bind :::443 v6only ssl ") for line in port)
+    assert any(line.startswith("bind [::]:443 v6only ssl ") for line in port)
     assert "use_backend shop:front:web:http if { var(txn.host) -m str shop.example }" in port
     assert "use_backend shop:front:docs:http if { var(txn.host) -m str docs.example }" in port
     assert port[-1] == "default_backend shop:front:rest:http"
@@ -215,7 +215,7 @@ def test_only_given_addresses_are_bound_and_a_service_without_replicas_says_so()
     addresses = ("192.0.2.1", "2001:db8::1")
     parts = sections(planned(*({"service": "web", "port": 80, "address": one} for one in addresses)))
     binds = [line for lines in parts.values() for line in lines if line.startswith("bind ")]
-    assert binds == ["bind 192.0.2.1:80", "bind [2001:db8::1]:80"]
+    assert binds == ["bind 192.0.2.1:80", "bind [2001:db8::1]:80 v6only"]
     assert parts["shop:front:web:http"][-1].endswith(
         'status 503 content-type text/plain string "no replica of web is up"'
     )

@@ -54,6 +54,27 @@ def test_listen_of_a_compose_file_takes_udp_and_waits_for_no_port_then(files: Fi
     }
 
 
+@pytest.mark.parametrize(
+    ("ports", "addresses"),
+    [
+        (["0.0.0.0:81:80"], ["0.0.0.0"]),
+        (["[::]:81:80"], ["::"]),
+        (["0.0.0.0:81:80", "[::]:81:80"], [""]),
+        (["0.0.0.0:81:80", "[::]:81:82"], ["0.0.0.0", "::"]),
+        (["0.0.0.0:81:80", "[::1]:81:80"], ["0.0.0.0", "::1"]),
+    ],
+    ids=str,
+)
+def test_a_port_for_one_version_of_ip_opens_no_other(files: Files, ports: list[str], addresses: list[str]) -> None:
+    read = compose(files, ports=ports)
+    assert (read.errors, [one.address for one in read.planned.network.routes]) == ([], addresses)
+
+
+def test_all_addresses_of_one_version_of_ip_include_its_loopback(files: Files) -> None:
+    (error,) = compose(files, ports=["0.0.0.0:81:80", "127.0.0.1:81:80"]).errors
+    assert "port 81 of the machines is wanted" in error
+
+
 def test_a_range_of_thousands_is_refused(files: Files) -> None:
     (error,) = compose(files, ports=["10000-20000:10000-20000/udp"]).errors
     assert "services.a.ports: 10001 ports would" in error
@@ -83,7 +104,7 @@ def test_the_proxy_keeps_what_the_kernel_cannot_do(
 @pytest.mark.parametrize(
     ("listen", "said"),
     [
-        ([{**DNS, "timeout": 9}], "mode udp for port 53, which only the kernel forwards"),
+        ([{**DNS, "timeout": 9}], "mode udp for port 53, which only the kernel forwards: remove timeout"),
         ([{**RANGE, "mode": "http"}], "count for port 9000, which only the kernel forwards"),
         ([{**DNS, "host": "a.example"}], "host a.example with mode udp"),
         ([{"service": "other", "target": 80}], 'target for "other", which is no service of this deployment'),
@@ -102,11 +123,30 @@ def test_what_cannot_be_forwarded_is_refused(listen: list[dict[str, Any]], said:
     assert said in error
 
 
+@pytest.mark.parametrize(
+    ("address", "constraints", "said"),
+    [
+        ("192.0.2.1", {}, "which only aaaa has: leave that out, or give constraints.machine_id aaaa"),
+        ("192.0.2.1", {"machine_id": "bbbb"}, "which only aaaa has"),
+        ("192.0.2.1", {"machine_id": "aaaa"}, ""),
+        ("192.0.2.100", {}, "which floats between machines"),
+        ("172.17.0.1", {}, ""),
+    ],
+)
+def test_a_port_at_one_machines_address_needs_its_service_there(
+    address: str, constraints: dict[str, str], said: str
+) -> None:
+    web = {**WEB, "ports": [f"{address}:81:80"], "constraints": constraints}
+    proxy = {"name": "front", "listen": [{"service": "web"}], "floating": {"address": "192.0.2.100"}}
+    errors = service_plan([web], proxies=[proxy], reports=[report("bbbb"), report("aaaa")]).errors
+    assert [said in one for one in errors] == [True] * bool(said), errors
+
+
 def test_a_port_is_taken_for_one_protocol_by_another_application_or_a_program() -> None:
     there = after(plan({**RANGE, "mode": "udp"}, web={**WEB, "name": "voice"}, name="voice"))
     assert plan(RANGE, **there).errors == []
     (error,) = plan({**DNS, "port": 9005}, **there).errors
-    assert error.startswith("port 9005 of the machines is wanted")
+    assert error.startswith("port 9005/udp of the machines is wanted by service web and by service voice of")
     reports = [report("a", listeners=(Listener(53, "dnsmasq", protocol="udp"), Listener(9007, "java")))]
     assert plan({**DNS, "mode": "tcp"}, {**RANGE, "mode": "udp"}, reports=reports).errors == []
     of_tcp, of_udp = plan(DNS, RANGE, reports=reports).errors

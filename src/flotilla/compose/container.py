@@ -27,9 +27,10 @@ Description = dict[str, t.Any]
 _LABEL = re.compile(r"\s*node\.labels\.([\w.-]+)\s*==\s*([^\s,]+)\s*")
 _ROLE = re.compile(r"\s*node\.role\s*[=!]=\s*\w+\s*")
 _LINUX = re.compile(r"\s*node\.platform\.os\s*==\s*linux\s*")
-# addresses that each machine has, with whether a proxy has to be told
-_EACH_HAS = {"": False, "0.0.0.0": False, "::": False, "127.0.0.1": True, "::1": True}
-_ANY = ("", "0.0.0.0", "::")
+# all addresses of IPv4, and all of IPv6
+_FAMILIES = ("0.0.0.0", "::")
+# addresses that each machine has
+_EACH_HAS = ("", *_FAMILIES, "127.0.0.1", "::1")
 _SHARED = ("--ipc", "--network", "--pid", "--uts")
 _NAMESPACES = {"network_mode": "network", "pid": "pid", "ipc": "ipc"}
 # between two health checks, and for one, where a file says nothing; role service itself takes 5
@@ -188,7 +189,7 @@ def _ports(
         hint = f"publish at most {PORTS_MAX}, or use network_mode: host in their place"
         report.refuse(f"services.{name}.ports", f"{count} ports would each take sockets on every machine: {hint}")
         return ports, spans, everywhere
-    for port in service.get("ports") or []:
+    for port in _join_families(service.get("ports") or []):
         address, published = str(port.get("host_ip") or ""), str(port.get("published") or "")
         container = f"{port['target']}/{port.get('protocol') or 'tcp'}".removesuffix("/tcp")
         before = f"[{address}]:" if ":" in address else f"{address}:" if address else ""
@@ -196,7 +197,7 @@ def _ports(
         if span := re.fullmatch("([0-9]+)-([0-9]+)", published):
             spans.append(replace(chosen, host=int(span[1]), last_choice=int(span[2])))
         elif not published.isdigit() or not int(published):
-            if address in _ANY:
+            if not address:
                 # with its protocol it is open to all, even if it is announced too
                 ports.append(container if "/" in container else f"{container}/tcp")
             else:
@@ -204,10 +205,17 @@ def _ports(
         elif on_machine or port.get("mode") == "host" or chosen.protocol == "sctp" or address not in _EACH_HAS:
             ports.append(f"{before}{published}:{container}")
         else:
-            own = {"address": address} if _EACH_HAS[address] else {}
+            own = {"address": address} if address else {}
             everywhere.append({"port": int(published), "target": chosen.target, "mode": chosen.protocol, **own})
     _refuse_twice(name, ports, everywhere, report)
     return ports, spans, everywhere
+
+
+def _join_families(ports: list[Model]) -> list[Model]:
+    """Return a service's ports with each that is given for both 0.0.0.0 and :: as one without an address."""
+    of_ipv4, of_ipv6 = ([{**one, "host_ip": ""} for one in ports if one.get("host_ip") == any_] for any_ in _FAMILIES)
+    both = [one for one in of_ipv4 if one in of_ipv6]
+    return [one for one in ports if one.get("host_ip") not in _FAMILIES or {**one, "host_ip": ""} not in both] + both
 
 
 def _refuse_twice(name: str, ports: list[str], everywhere: list[Description], report: Report) -> None:

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
 from typing import NamedTuple
@@ -37,7 +37,7 @@ class Probe(NamedTuple):
 class Address:
     """A route to a service.
 
-    :ivar floating: the floating address of its proxy, or ""
+    :ivar floating: the floating address at which it is served, or ""
     :ivar machines: those that serve it, in the order in which they are tried
     :ivar balancers: the networks that have to send a header of the PROXY protocol to its port
     """
@@ -54,7 +54,7 @@ class Address:
     @property
     def bound(self) -> str:
         """The only IP address at which machines listen for it; "" for all."""
-        return "" if not self.route.address or ip_address(self.route.address).is_unspecified else self.route.address
+        return self.route.address if self.route.is_bound else ""
 
     @property
     def is_loopback(self) -> bool:
@@ -68,7 +68,9 @@ class Address:
     @property
     def url(self) -> str:
         """What a client is given, such as ``https://shop.example/api`` or ``192.0.2.1:5000-5009/udp``."""
-        route, first = self.route, min(self.machines, key=lambda one: one.name, default=None)
+        route = self.route
+        listening = (one for one in self.machines if route.listens_at(one.address))
+        first = min(listening, key=lambda one: one.name, default=None)
         host = route.host or self.bound or self.floating or (first.address if first else "MACHINE")
         place = f"{_bracket(host)}:{route.ports_text}"
         if route.mode != "http":
@@ -78,6 +80,8 @@ class Address:
 
     def find_obstacle(self, probe: Probe) -> str:
         """Return why a connection from there would show nothing, or "". A guard of HTTP answers; others only refuse."""
+        if not self.route.listens_at(probe.address):
+            return f"it listens only at {self.route.address}, and the machines know no such address of one another"
         source = ip_address(probe.address if probe.is_local else probe.source.address)
         allow = () if self.route.mode == "http" else self.route.options.allow
         if allow and not any(source in ip_network(one) for one in allow):
@@ -115,6 +119,12 @@ def order_machines(machines: Sequence[ClusterMachine], turn: int) -> list[Cluste
     return usable[first:] + usable[:first]
 
 
+def _choose_floating(route: Route, by_proxy: Mapping[str, str]) -> str:
+    """Return the floating address of a route's proxy. One that all machines serve is at any of its application's."""
+    found = by_proxy.get(route.proxy) or ("" if route.metadata else min(filter(None, by_proxy.values()), default=""))
+    return found if route.listens_at(found) else ""
+
+
 def list_addresses(release: Release, machines: Sequence[ClusterMachine]) -> list[Address]:
     """Return the routes of a release that lead to services."""
     proxies = (Deployment.from_json(release.description) or Deployment("")).proxies
@@ -126,7 +136,7 @@ def list_addresses(release: Release, machines: Sequence[ClusterMachine]) -> list
             *route.options.accept_proxy,
         )
     return [
-        Address(route, floating.get(route.proxy, ""), serving, balancers[route.protocol, route.port])
+        Address(route, _choose_floating(route, floating), serving, balancers[route.protocol, route.port])
         for route in release.network.routes
         if route.announced and not route.redirect
         for serving in [tuple(one for one in machines if has_metadata(one.metadata, route.metadata))]

@@ -25,6 +25,7 @@ from ..client.api import Stream, unix_socket
 from ..client.errors import CtlError, UsageError
 from ..client.session import Session, mangle, tell
 from ..client.wire import Connection, WireError
+from ..common.network import ALL_ADDRESSES
 from ..common.unit.events import taken
 from ..common.unit.records import UNHEALTHY
 
@@ -34,7 +35,6 @@ RETRY = 0.2  # seconds between two attempts to reach fleetd, which may be restar
 ENGINE_RETRY = 1.0  # seconds between two attempts to reach the container engine
 EVENTS = ("start", "die", "stop", "destroy", "pause", "unpause", "rename", "health_status", "died", "remove")
 """What may change where a container answers. The last two are what podman calls "die" and "destroy"."""
-_ANY = ("", "0.0.0.0", "::")
 IS_UNHEALTHY = "the container is unhealthy"
 
 
@@ -72,7 +72,7 @@ def whereabouts(container: Json | None, port: int) -> Place | str:
 
 def _address(entry: Json) -> str:
     address = str(entry.get("HostIp") or "")
-    return "" if address in _ANY else address
+    return "" if address in ALL_ADDRESSES else address
 
 
 def _is_loopback(address: str) -> bool:

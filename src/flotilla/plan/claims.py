@@ -8,18 +8,18 @@ Each unit's record in etcd has its claims beside its options. Later plans, of an
 
 from __future__ import annotations
 
+from ..common.network import ALL_ADDRESSES
 from ..common.unit.claim import Claim, Claims
 from ..spec.container import ENGINE_SOCKETS
 from ..spec.service import Service
 
 # often mounted without ":ro", and nobody's data
 _SHARED_PATHS = ENGINE_SOCKETS | {"/etc/localtime", "/etc/timezone"}
-_ALL_ADDRESSES = ("", "*", "0.0.0.0", "::")
 
 
 def host_port(address: str, first: int, last: int = 0, protocol: str = "tcp") -> Claim:
     """Return the claim on a port or a range of ports of a machine."""
-    return Claim(protocol, "" if address in _ALL_ADDRESSES else address, first, last or first)
+    return Claim(protocol, "" if address in (*ALL_ADDRESSES, "*") else address, first, last or first)
 
 
 def compute_claims(service: Service) -> Claims:

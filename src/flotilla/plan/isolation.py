@@ -14,6 +14,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from ..common.network import ALL_ADDRESSES
 from ..common.releases import Clone
 from ..common.unit.records import FILES
 from ..common.volumes import covers, is_folder, outermost
@@ -213,9 +214,8 @@ class _Isolation:
                 for one in entries
             ]
             return [replace(proxy, name=self._rename(proxy.name), listen=listen, floating=None)]
-        public = {
-            one.service: one for _proxy, one in routes if not one.address and one.mode == "tcp" and one.count == 1
-        }
+        unbound = (one for _proxy, one in routes if one.address in ALL_ADDRESSES)
+        public = {one.service: one for one in unbound if one.mode == "tcp" and one.count == 1}
         if len(public) != 1:
             self.errors.append(f"it is not known which service {host} leads to: give that one listen, with a host")
         listen = [

@@ -109,10 +109,15 @@ def clashes_within(deployment: Deployment) -> list[str]:
     return list(dict.fromkeys(error for pair in pairs if _is_stuck(*pair) and (error := _explain_clash(*pair))))
 
 
+def _name_route(route: Route) -> str:
+    """Return how messages call a route. Nobody has written the proxy that has a compose file's ports."""
+    return f"service {route.service}" if route.is_forwarded else f"proxy {route.proxy}"
+
+
 def _list_users(units: Iterable[ReleaseUnit | StoredUnit], routes: Iterable[Route], owner: str) -> list[PortUser]:
     """Return who wants ports in a release. ``owner`` is the name of its application, or "" for the planned one."""
     suffix = f" of the application {owner}" if owner else ""
-    users = [_of_route(route, f"proxy {route.proxy}{suffix}") for route in routes]
+    users = [_of_route(route, _name_route(route) + suffix) for route in routes]
     replicas = {(one.service, one.claims): one for one in units if one.claims.ports and not is_template(one.name)}
     for unit in replicas.values():
         needs = requirements(unit.name, unit.options)
@@ -199,6 +204,21 @@ def in_use(deployment: Deployment, state: ClusterState, reports: Sequence[Machin
             if not (user.metadata or user.machine_id or user.who in avoiding) or hosts <= listeners[port].keys()
         ]
     return list(dict.fromkeys(errors))
+
+
+def find_absent_addresses(deployment: Deployment, state: ClusterState) -> Iterator[str]:
+    """Yield errors for ports at an address that the machine which gets their service may not have."""
+    machines = {one.address: one for one in state.machines} if len(state.machines) > 1 else {}
+    floating = {one.floating.address for one in deployment.proxies if one.floating and one.floating.address}
+    for service in deployment.services:
+        limits = service.constraints
+        is_placed = limits.machine_id or limits.machine_of or limits.metadata or service.namespaces
+        for address, port in sorted({(address.strip("[]"), port) for address, port, _kind in service.host_ports}):
+            what = f"service {service.name} has port {port} at {address}"
+            if address in floating:
+                yield f"{what}, which floats between machines: leave the address out, and the port answers there too"
+            elif (own := machines.get(address)) and not (is_placed and own.id.startswith(limits.machine_id)):
+                yield f"{what}, which only {own.name} has: leave that out, or give constraints.machine_id {own.id}"
 
 
 def keep_apart(services: Sequence[Service]) -> list[Service]:

@@ -159,6 +159,7 @@ def errors(
     return [
         *(error for report in answers for error in _of_machine(report, packages, needed)),
         *ports.in_use(deployment, state, reports),
+        *ports.find_absent_addresses(deployment, state),
         *_judge_engines(deployment, state, answers),
         *_of_proxies(deployment, state, answers),
         *(

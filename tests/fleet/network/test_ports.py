@@ -247,6 +247,30 @@ def test_the_hosts_firewall_and_allow_close_a_port(cluster: Cluster) -> None:
         assert not is_accepted(cluster)
 
 
+@pytest.mark.parametrize("route", [TCP, UDP], ids=KINDS)
+@pytest.mark.parametrize(
+    "changes", [{"options": RouteOptions(allow=(SECOND,))}, {"address": "127.0.0.1"}, {"port": 81}]
+)
+def test_a_client_that_is_no_longer_admitted_loses_its_connection(
+    cluster: Cluster, route: Route, changes: dict[str, Any]
+) -> None:
+    cluster.show(FAR, routes=(route,))
+    with (
+        cluster.listen(FAR, route.mode) as listener,
+        cluster.connect(CLIENT, A, kind=route.mode) as client,
+        listener.accept()[0] if route is TCP else listener as server,
+    ):
+        client.send(b"first")
+        assert server.recv(99) == b"first"
+        cluster.show(FAR, routes=(replace(route, options=RouteOptions(allow=(CLIENT,))),))
+        client.send(b"second")
+        assert server.recv(99) == b"second"
+        cluster.show(FAR, routes=(replace(route, **changes),))
+        client.send(b"third")
+        with pytest.raises(ConnectionError):
+            client.recv(99)
+
+
 def test_nobody_chooses_the_address_that_a_service_sees(cluster: Cluster) -> None:
     cluster.show(FAR)
     cluster.at[CLIENT].run("ip", f"route replace 10.68.0.0/14 via {A}")
@@ -404,6 +428,23 @@ def test_clients_with_ipv6_and_local_ones_are_relayed(cluster: Cluster, server: 
                 with cluster.connect(A, "127.0.0.1", port, "udp") as client:
                     client.send(str(port).encode())
             assert listener.recv(99) == b"8080"
+
+
+def test_a_port_for_one_version_of_ip_is_closed_for_the_other(cluster: Cluster, tmp_path: Path) -> None:
+    def knock(address: str, port: int, kind: str) -> None:
+        with cluster.connect(CLIENT, address, port, kind) as client:
+            client.send(b"x")
+            client.recv(1)
+
+    ports = {8090: ("0.0.0.0", A, A6), 8091: ("::", A6, A)}
+    guarded = (replace(one, options=RouteOptions(allow=(CLIENT, CLIENT6))) for one in (TCP, UDP))
+    routes = tuple(replace(one, port=port, address=ports[port][0]) for one in guarded for port in ports)
+    with relays(cluster, cluster.show(NEAR, routes=routes), tmp_path):
+        for kind in KINDS:
+            for port, (_address, opened, closed) in ports.items():
+                assert cluster.ask(NEAR, CLIENT, opened, port, kind)
+                with pytest.raises(ConnectionRefusedError):
+                    knock(closed, port, kind)
 
 
 def test_the_links_are_made_again_without_a_change_and_removed_without_a_trace() -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import ipaddress
 import re
 import typing as t
-from dataclasses import replace
+from dataclasses import asdict, replace
 
 from ...common.network import CERTIFICATES, Route, RouteOptions, title
 from ...common.releases import certificates_group
@@ -90,6 +90,15 @@ def routes(proxy: Proxy, services: t.Sequence[Service]) -> list[Route]:
     return list(found.values())
 
 
+def _advise_on_forwarding(route: Route) -> str:
+    """Return what has to change for the kernel to forward a route."""
+    if route.mode == "http":
+        return "give mode tcp or udp"
+    if options := sorted(key for key, value in asdict(route.options).items() if value and key != "allow"):
+        return f"remove {' and '.join(options)}"
+    return "give the target of a service of this deployment that is not in its machine's network"
+
+
 def forwarding_errors(proxy: Proxy, services: t.Sequence[Service]) -> t.Iterator[str]:
     """Yield the errors in a valid proxy's entries that need a service of its deployment, or the kernel."""
     names = {one.name for one in services}
@@ -97,11 +106,8 @@ def forwarding_errors(proxy: Proxy, services: t.Sequence[Service]) -> t.Iterator
         yield f'listen holds target for "{entry.service}", which is no service of this deployment: leave target out'
     for route in routes(proxy, services):
         if (route.mode == "udp" or route.count > 1) and not route.is_forwarded:
-            yield (
-                f"listen holds {'mode udp' if route.mode == 'udp' else 'count'} for port {route.port}, which only the"
-                " kernel forwards: give mode tcp or udp, no option but allow, and the target of a service of this"
-                " deployment that is not in its machine's network"
-            )
+            what = f"{'mode udp' if route.mode == 'udp' else 'count'} for port {route.port}"
+            yield f"listen holds {what}, which only the kernel forwards: {_advise_on_forwarding(route)}"
     of_udp = [(one.address, one.port) for one in proxy.listen if one.mode == "udp"]
     for _address, port in sorted({place for place in of_udp if of_udp.count(place) > 1}):
         yield f"listen holds port {port} with mode udp more than once: keep one"

@@ -140,6 +140,11 @@ def server_name(place: str) -> str:
     return re.sub(r"[][]", "", place)
 
 
+def _bind(address: str, ports: str) -> str:
+    """Return the line that listens at an address; "" stands for all of IPv4."""
+    return f"bind [{address}]:{ports} v6only" if ":" in address else f"bind {address}:{ports}"
+
+
 def _place(address: str, port: int) -> str:
     return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
@@ -372,9 +377,9 @@ def _frontend(served: Sequence[Served], secure: Sequence[Served], has_ipv6: bool
     first = routes[0]
     tls = f" ssl crt-list {certificate_list(first.address, first.port)} {TLS}" if first.tls else ""
     yield from (f"frontend port:{first.address}:{first.port}", f"mode {first.mode}")
-    yield f"bind {_place(first.address, first.port)}{tls}"
+    yield _bind(first.address, str(first.port)) + tls
     if has_ipv6 and not first.address:
-        yield f"bind :::{first.port} v6only{tls}"
+        yield _bind("::", str(first.port)) + tls
     if (longest := max(map(_timeout, (*routes, *tls_routes)))) > TIMEOUT:
         yield f"timeout client {longest}s"
     yield from _ACCESS_LOG if any(one.options.access_log for one in (*routes, *tls_routes)) else ()
@@ -401,8 +406,8 @@ def _relay(view: View, route: Route, has_ipv6: bool) -> Iterator[str]:
     """
     ports = f"{route.port}-{route.ports[-1]}"
     yield from (f"listen relay:{route.address}:{route.port}", "mode tcp", "retries 0", "timeout connect 2m")
-    yield f"bind {f'[{route.address}]' if ':' in route.address else route.address}:{ports}"
-    yield from [f"bind :::{ports} v6only"] if has_ipv6 and not route.address else ()
+    yield _bind(route.address, ports)
+    yield from [_bind("::", ports)] if has_ipv6 and not route.address else ()
     yield from _guards(route)
     service = f"{view.address_of(route.service)}:{route.target - route.port:+d}"
     yield from ("use-server local if { src 127.0.0.0/8 ::1 }", f"server local {service} weight 0")

@@ -47,7 +47,7 @@ def _is_for_others(route: Route) -> bool:
 
 
 def _match(route: Route) -> str:
-    address = f"ip daddr {route.address} " if route.address not in ("", "0.0.0.0") else ""
+    address = f"ip daddr {route.address} " if route.is_bound else ""
     return f"{address}{route.protocol} dport {route.ports_text}"
 
 
