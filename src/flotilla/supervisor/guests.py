@@ -14,6 +14,7 @@ import os
 from collections.abc import Callable, Iterable, Set
 from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import NamedTuple
 
 from ..common.network import READY, STARTING, AwaitedReplica
@@ -50,11 +51,13 @@ def list_routed_ports(view: View, service: str) -> set[int]:
 
 def _read_open_files(container: str) -> set[str]:
     """Return what the processes of a container have open, such as ``socket:[4711]``."""
-    found = set()
-    for process in host.PROCESSES.glob("[0-9]*"):
-        for link in process.glob("fd/*") if is_alive(int(process.name), container) else ():
-            with suppress(OSError):  # it has been closed
-                found.add(os.readlink(link))
+    links, found = list[Path](), set[str]()
+    for pid in (name for name in os.listdir(host.PROCESSES) if name.isdecimal() and is_alive(int(name), container)):
+        with suppress(OSError):  # it has ended
+            links += (host.PROCESSES / pid / "fd").iterdir()
+    for link in links:
+        with suppress(OSError):  # it has been closed
+            found.add(os.readlink(link))
     return found
 
 
@@ -78,7 +81,7 @@ class Guests:
         """Return the network of a container that is about to stop; None unless it is shared, and its owner healthy."""
         known = self._containers.known
         owners = {one.id: one.labels[JOINS_LABEL] for one in known.values() if one.pid and JOINS_LABEL in one.labels}
-        container = stopping.container if stopping.has_endpoint else owners.get(stopping.container)
+        container = stopping.container if stopping.has_endpoint else owners.get(stopping.container, "")
         owner = self._containers.find_lease(container) if container in owners.values() else None
         if not (owner and owner.state == READY):
             return None
@@ -88,7 +91,9 @@ class Guests:
 
     def delay(self, view: View, awaited: Iterable[AwaitedReplica]) -> View:
         """Return a view in which this machine's replicas are starting while their awaited ports are closed."""
-        own, with_ports = view.endpoints.get(view.machine, ()), {one for one in awaited if one.ports}
+        own = view.endpoints.get(view.machine, ())
+        # another machine awaits its own replica of a global service
+        with_ports = {one for one in awaited if one.ports and not (one.is_global and one in view.awaited_replicas)}
         ready = {one.unit for one in own if one.state == READY}
         self._open &= with_ports
         self._closed = {one for one in with_ports - self._open if one.unit in ready}

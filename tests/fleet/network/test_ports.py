@@ -271,6 +271,14 @@ def test_a_client_that_is_no_longer_admitted_loses_its_connection(
             client.recv(99)
 
 
+def test_a_service_that_is_being_removed_keeps_its_connections(cluster: Cluster) -> None:
+    cluster.show(FAR)
+    with cluster.listen(FAR) as listener, cluster.connect(CLIENT, A) as client, listener.accept()[0] as server:
+        cluster.show(FAR, routes=())
+        client.send(b"last")
+        assert server.recv(99) == b"last"
+
+
 def test_nobody_chooses_the_address_that_a_service_sees(cluster: Cluster) -> None:
     cluster.show(FAR)
     cluster.at[CLIENT].run("ip", f"route replace 10.68.0.0/14 via {A}")

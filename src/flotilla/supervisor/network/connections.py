@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 import socket
 import struct
-from collections.abc import Collection, Iterable, Iterator, Set
+from collections.abc import Iterable, Iterator, Set
 from contextlib import suppress
 from ipaddress import ip_address, ip_network
 from typing import NamedTuple
@@ -118,9 +118,13 @@ def _admits(route: Route, client: str, asked: Place) -> bool:
     return asked[1] in route.ports and route.listens_at(asked[0]) and is_allowed
 
 
-async def end_unadmitted(former: Collection[Route], view: View) -> None:
-    """End the connections of these former routes that no route of a view admits. Raises OSError."""
+async def end_unadmitted(former: Iterable[Route], view: View) -> None:
+    """End the connections of these former routes that no route of a view admits. Raises OSError.
+
+    A service that has no routes left may be about to stop, and so keeps its connections of TCP for its grace.
+    """
     routes = [route for network in view.applications.values() for route in network.routes]
+    former = [one for one in former if one.mode == "udp" or any(one.service == other.service for other in routes)]
     for protocol in {route.protocol for route in former}:
         had, has = ([one for one in some if one.protocol == protocol] for some in (former, routes))
         for client, asked in {(one.client[0], one.asked) for one in await _call("-L", "-p", protocol, "--dst-nat")}:
