@@ -155,7 +155,8 @@ class Observer:
         asked = _write_variables(self._applications[replica[0]], replica[1])
         asked += "".join(f"{{ {text}; }} 2>&1; echo =====\n" for text in questions.values())
         script = f"docker exec {container} {stand_in.SHELL} -c {shlex.quote(asked)}"
-        for port in filter(_is_proxied, self._find_service(replica).get("ports", ())):
+        of_tcp = (one for one in self._find_service(replica).get("ports", ()) if one["protocol"] == "tcp")
+        for port in filter(_is_proxied, of_tcp):
             for address in ("127.0.0.1", self._lab.address(self._host)):
                 script += f"; timeout 20 busybox wget -qO- {address}:{port['published']} || echo closed"
         return dict(zip([*questions, "ports"], self._run(script).split("=====\n"), strict=True))
