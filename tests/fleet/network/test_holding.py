@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import asyncio
+import csv
 import signal
 import socket
 import subprocess
@@ -151,6 +152,23 @@ async def test_requests_wait_for_the_next_replica_and_others_do_not_notice(machi
     await machine.set(NEW, host=host)
     assert await asyncio.wait_for(waiting, SECONDS) == [f"200 {NEW} {size}" for size in sizes]
     assert await machine.ask() == f"200 {NEW} 0"
+
+
+async def test_the_replica_that_gets_the_waiting_requests_is_checked_only_later(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def has_status(status: str) -> bool:
+        rows = csv.DictReader((await proxy.ask("show stat -1 4 -1")).splitlines())
+        return [row["status"] for row in rows if row["addr"].startswith(f"{deaf}:")] == [status]
+
+    deaf = "127.68.0.9"
+    monkeypatch.setattr(holding, "UNCHECKED_SECONDS", 2)
+    await machine.set(is_awaited=True)
+    await machine.set(deaf)
+    await asyncio.sleep(2)
+    assert await has_status("no check")
+    await machine.update_proxy()
+    await wait_async("a failed check", SECONDS, lambda: has_status("DOWN"))
 
 
 async def test_requests_go_on_in_batches_by_their_arrival(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:

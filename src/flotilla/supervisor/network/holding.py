@@ -25,6 +25,9 @@ MOST_WAITING = 1000
 #: They go on in the order of their arrival, so many at a time after so many seconds: all at once would fill the
 #: replica's queue of connections, and so fail its check.
 BATCH, BATCH_SECONDS = 20, 0.1
+#: Seconds for which the only replica is not checked after it has got the waiting requests. They may keep it from
+#: answering a check, upon which those that are left would get 503.
+UNCHECKED_SECONDS = 20.0
 #: The server that is enabled while a backend's requests wait. It has no weight, and takes its address from a request.
 SERVER = "awaited"
 #: Counts the requests that wait for each service by its name in DNS, and the WebSockets of each server by its name.
