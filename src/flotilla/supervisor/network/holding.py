@@ -49,6 +49,8 @@ def list_sections(settings: NetworkSettings) -> Iterator[str]:
 
 def list_rules(service: NetworkService) -> Iterator[str]:
     """Yield the last rules of a backend with mode http."""
+    if service.is_single:  # no other replica could take a request, and the waiting ones may fill the way to this one
+        yield "timeout connect 5s"
     is_enabled = f"{{ srv_is_up({SERVER}) }}"
     yield f"http-request set-var(txn.awaited) str({service.number}{_DOMAIN}) if {is_enabled}"
     yield "acl waits var(txn.awaited) -m found"
