@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from ipaddress import IPv4Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_network
 from typing import Optional
 
 from . import codec
@@ -222,6 +222,10 @@ class RouteOptions:
     def admits_everybody(self) -> bool:
         """Whether its only guard names all addresses, which is how a user says that a route is meant to be open."""
         return not self.basic_auth and {"0.0.0.0/0", "::/0"} <= set(self.allow)
+
+    def allows(self, client: IPv4Address | IPv6Address) -> bool:
+        """Return whether ``allow`` lets a client's address in. Without ``allow``, every address gets in."""
+        return not self.allow or any(client in ip_network(one) for one in self.allow)
 
 
 NO_OPTIONS = RouteOptions()

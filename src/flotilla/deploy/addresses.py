@@ -83,8 +83,7 @@ class Address:
         if not self.route.listens_at(probe.address):
             return f"it listens only at {self.route.address}, and the machines know no such address of one another"
         source = ip_address(probe.address if probe.is_local else probe.source.address)
-        allow = () if self.route.mode == "http" else self.route.options.allow
-        if allow and not any(source in ip_network(one) for one in allow):
+        if self.route.mode != "http" and not self.route.options.allows(source):
             return "allow does not admit the machines"
         return "accept_proxy takes the machines for load balancers" * any(
             source in ip_network(one) for one in self.balancers

@@ -34,7 +34,7 @@ class SharedNetwork(NamedTuple):
     """A container's network that has guests, when one of its containers is about to stop.
 
     :ivar ports: the TCP ports of routes that are open in it
-    :ivar closing: those of them that the stopping container has opened
+    :ivar closing: those of them that the stopping container has opened, if it is a guest
     """
 
     owner: Lease
@@ -61,9 +61,10 @@ def _read_open_files(container: str) -> set[str]:
     return found
 
 
-def _read_ports(owner: Lease, container: str) -> tuple[set[int], set[int]]:
-    """Return the open TCP ports of a container's network, and those that a container in it has opened."""
-    listeners, files = read_listeners(owner.pid, "tcp"), _read_open_files(container)
+def _read_ports(owner: Lease, stopping: Lease) -> tuple[set[int], set[int]]:
+    """Return the open TCP ports of a container's network, and those that a stopping guest in it has opened."""
+    listeners = read_listeners(owner.pid, "tcp")
+    files = set() if stopping.has_endpoint else _read_open_files(stopping.container)
     return {*listeners.values()}, {port for inode, port in listeners.items() if f"socket:[{inode}]" in files}
 
 
@@ -85,7 +86,7 @@ class Guests:
         owner = self._containers.find_lease(container) if container in owners.values() else None
         if not (owner and owner.state == READY):
             return None
-        ports, closing = await asyncio.to_thread(_read_ports, owner, stopping.container)
+        ports, closing = await asyncio.to_thread(_read_ports, owner, stopping)
         routed = frozenset(list_routed_ports(view, owner.service))
         return SharedNetwork(owner, routed & ports, routed & closing)
 

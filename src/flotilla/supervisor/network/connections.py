@@ -8,9 +8,9 @@ from __future__ import annotations
 import re
 import socket
 import struct
-from collections.abc import Iterable, Iterator, Set
+from collections.abc import Iterable, Iterator, Sequence, Set
 from contextlib import suppress
-from ipaddress import ip_address, ip_network
+from ipaddress import ip_address
 from typing import NamedTuple
 
 from ...common.network import Route
@@ -113,16 +113,16 @@ async def end_untranslated(routes: Iterable[Route]) -> None:
 
 
 def _admits(route: Route, client: str, asked: Place) -> bool:
-    allow = route.options.allow
-    is_allowed = not allow or any(ip_address(client) in ip_network(one) for one in allow)
-    return asked[1] in route.ports and route.listens_at(asked[0]) and is_allowed
+    return asked[1] in route.ports and route.listens_at(asked[0]) and route.options.allows(ip_address(client))
 
 
-async def end_unadmitted(former: Iterable[Route], view: View) -> None:
+async def end_unadmitted(former: Sequence[Route], view: View) -> None:
     """End the connections of these former routes that no route of a view admits. Raises OSError.
 
     A service that has no routes left may be about to stop, and so keeps its connections of TCP for its grace.
     """
+    if not former:
+        return
     routes = [route for network in view.applications.values() for route in network.routes]
     former = [one for one in former if one.mode == "udp" or any(one.service == other.service for other in routes)]
     for protocol in {route.protocol for route in former}:

@@ -46,4 +46,4 @@ class Forwarder:
         await self._loader.load([port_rules.build_table(view, routes, mtu)])
         before, self._routes = self._routes, routes
         await connections.end_untranslated(one for one in routes if one.mode == "udp" and one not in before)
-        await connections.end_unadmitted((one for one in before if one not in routes), view)
+        await connections.end_unadmitted([one for one in before if one not in routes], view)

@@ -16,7 +16,7 @@ import time
 from collections import OrderedDict
 from collections.abc import Mapping
 from contextlib import ExitStack, suppress
-from ipaddress import IPv6Address, ip_address, ip_network
+from ipaddress import IPv6Address, ip_address
 from typing import Any
 
 from ...common.network import RELAY_ADDRESS, Route
@@ -103,7 +103,7 @@ class _Relay:
         """Return the socket for a client of the port with this number; None if it is not allowed. Raises OSError."""
         address = ip_address(client[0])
         address = (address.ipv4_mapped or address) if isinstance(address, IPv6Address) else address
-        if self.route.options.allow and not any(address in ip_network(one) for one in self.route.options.allow):
+        if not self.route.options.allows(address):
             return None
         key, now = (number, client, *source), time.monotonic()
         if key not in self._clients:
