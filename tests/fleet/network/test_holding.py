@@ -29,7 +29,7 @@ from flotilla.supervisor.network.resolver import Resolver
 from flotilla.supervisor.network.view import View
 
 LOOPBACK = replace(SETTINGS, container_range="127.68.0.0/14", service_range="127.0.0.0/16")
-OLD, NEW, BLOG = "127.68.0.2", "127.68.0.3", "127.68.0.4"
+OLD, NEW, BLOG, OTHER = "127.68.0.2", "127.68.0.3", "127.68.0.4", "127.68.0.9"
 MOST, SECONDS = 3, 20
 # the example of RFC 6455
 UPGRADE = "Connection: upgrade\r\nUpgrade: websocket\r\n"
@@ -63,11 +63,10 @@ class Machine:
             Route("front", self.port, name, name, self.target, "127.0.0.1", own, options=RouteOptions(sticky=True))
             for name, own in (("web", "web"), ("blog", host))
         )
+        services = NetworkService("web", 256, is_single=True), NetworkService("blog", 257)
         self.view = replace(
             self.view,
-            applications={
-                "shop": ApplicationNetwork((NetworkService("web", 256), NetworkService("blog", 257)), routes)
-            },
+            applications={"shop": ApplicationNetwork(services, routes)},
             endpoints={"a": (*(replica("web", one) for one in addresses), replica("blog", BLOG))},
             awaited=frozenset(["web"] * is_awaited),
         )
@@ -154,21 +153,26 @@ async def test_requests_wait_for_the_next_replica_and_others_do_not_notice(machi
     assert await machine.ask() == f"200 {NEW} 0"
 
 
-async def test_the_replica_that_gets_the_waiting_requests_is_checked_only_later(
-    machine: Machine, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async def has_status(status: str) -> bool:
-        rows = csv.DictReader((await proxy.ask("show stat -1 4 -1")).splitlines())
-        return [row["status"] for row in rows if row["addr"].startswith(f"{deaf}:")] == [status]
+async def test_the_only_replica_stays_up_while_its_queue_of_connections_is_full(machine: Machine) -> None:
+    with socket.create_server((OTHER, machine.target), backlog=0) as listener:
+        with socket.create_connection((OTHER, machine.target)):  # fills the queue
+            await machine.set(is_awaited=True)
+            await machine.set(OTHER)
+            await asyncio.sleep(4)  # the check of one among several replicas gives up after 3.25 s
+            asked = asyncio.create_task(machine.ask())
+            assert not (await asyncio.wait([asked], timeout=0.5))[0]
+        with closing(await asyncio.start_server(machine.serve, sock=listener)):
+            assert await asyncio.wait_for(asked, SECONDS) == f"200 {OTHER} 0"
 
-    deaf = "127.68.0.9"
-    monkeypatch.setattr(holding, "UNCHECKED_SECONDS", 2)
+
+async def test_the_only_replica_is_down_as_soon_as_it_has_refused_a_request(machine: Machine) -> None:
     await machine.set(is_awaited=True)
-    await machine.set(deaf)
-    await asyncio.sleep(2)
-    assert await has_status("no check")
-    await machine.update_proxy()
-    await wait_async("a failed check", SECONDS, lambda: has_status("DOWN"))
+    with closing(await asyncio.start_server(machine.serve, OTHER, machine.target)):
+        await machine.set(OTHER)
+        await asyncio.sleep(1)  # its first check has passed, and the next is 4 s away
+    assert await machine.ask() == "503"
+    rows = csv.DictReader((await proxy.ask("show stat -1 4 -1")).splitlines())
+    assert [row["status"] for row in rows if row["addr"].startswith(f"{OTHER}:")] == ["DOWN"]
 
 
 async def test_requests_go_on_in_batches_by_their_arrival(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:

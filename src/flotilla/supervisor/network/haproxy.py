@@ -31,6 +31,11 @@ FORWARDING_HEADERS = (
 )
 #: A failed check keeps new connections away, and ends none: the network may be gone for a moment only.
 _CHECK = "check inter 1s fastinter 250ms downinter 250ms fall 2 rise 1"
+#: A check has ``inter`` for its connection. A request that is refused brings the next check forward.
+_CHECK_SINGLE = (
+    f"check inter {holding.SINGLE_SECONDS}s fastinter 250ms downinter 250ms fall 3 rise 1"
+    " observe layer4 error-limit 1 on-error fastinter"
+)
 _CLOSED = RouteOptions(allow=("0.0.0.0/32",))
 #: The request's host name in lower case, without a port or a dot at its end. No rule reads the header but these.
 _HOST = "var(txn.host)"
@@ -108,6 +113,7 @@ class Configuration:
     :ivar sticky: the backends whose servers have cookies
     :ivar holding: the port of the replicas of each backend whose requests can wait
     :ivar held: those of these backends whose requests wait now, which changes without a reload
+    :ivar single: those of these backends whose service has one replica
     """
 
     lines: tuple[str, ...] = ()
@@ -118,10 +124,11 @@ class Configuration:
     sticky: frozenset[str] = frozenset()
     holding: Mapping[str, int] = field(default_factory=dict)
     held: frozenset[str] = frozenset()
+    single: frozenset[str] = frozenset()
 
     def server_options(self, backend: str) -> str:
         """Return the options of each server of a backend."""
-        return " ".join((_CHECK, *self.protocols[backend]))
+        return " ".join((_CHECK_SINGLE if backend in self.single else _CHECK, *self.protocols[backend]))
 
     def text(self, version: str) -> str:
         """Return the file. A running HAProxy shows ``version`` as its description."""
@@ -435,6 +442,7 @@ def _with_holding(made: Configuration, view: View, backends: Mapping[str, Served
         backends={**made.backends, **rules},
         holding={name: one.target for name, one in routes.items()},
         held=frozenset(name for name, one in routes.items() if one.service in view.awaited and not made.servers[name]),
+        single=frozenset(name for name, one in routes.items() if view.services[one.service].is_single),
     )
 
 

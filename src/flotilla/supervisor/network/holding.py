@@ -25,9 +25,9 @@ MOST_WAITING = 1000
 #: They go on in the order of their arrival, so many at a time after so many seconds: all at once would fill the
 #: replica's queue of connections, and so fail its check.
 BATCH, BATCH_SECONDS = 20, 0.1
-#: Seconds for which the only replica is not checked after it has got the waiting requests. They may keep it from
-#: answering a check, upon which those that are left would get 503.
-UNCHECKED_SECONDS = 20.0
+#: Seconds that a connection to a service's only replica may take, also that of a check. No other replica could take a
+#: request, and the waiting ones may fill the way to this one.
+SINGLE_SECONDS = 5
 #: The server that is enabled while a backend's requests wait. It has no weight, and takes its address from a request.
 SERVER = "awaited"
 #: Counts the requests that wait for each service by its name in DNS, and the WebSockets of each server by its name.
@@ -49,8 +49,8 @@ def list_sections(settings: NetworkSettings) -> Iterator[str]:
 
 def list_rules(service: NetworkService) -> Iterator[str]:
     """Yield the last rules of a backend with mode http."""
-    if service.is_single:  # no other replica could take a request, and the waiting ones may fill the way to this one
-        yield "timeout connect 5s"
+    if service.is_single:
+        yield f"timeout connect {SINGLE_SECONDS}s"
     is_enabled = f"{{ srv_is_up({SERVER}) }}"
     yield f"http-request set-var(txn.awaited) str({service.number}{_DOMAIN}) if {is_enabled}"
     yield "acl waits var(txn.awaited) -m found"

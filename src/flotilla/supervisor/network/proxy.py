@@ -13,7 +13,6 @@ import re
 import shutil
 import socket
 import ssl
-import time
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -156,8 +155,6 @@ class Proxy:
         self._free: set[tuple[str, range]] = set()
         """Addresses with TCP ports at which nothing else has listened when they were tried."""
         self._udp = UdpRelay()
-        self._unchecked: dict[str, float] = {}
-        """By backend, until when its only server is not checked, in seconds of the monotonic clock."""
 
     def forget(self) -> None:
         """Have the next :meth:`apply` look at HAProxy, whether anything has changed or not."""
@@ -247,9 +244,7 @@ class Proxy:
         running = frozenset(
             one.address for _name, route in served if not route.is_forwarded for one in view.containers(route.service)
         )
-        if ended := [backend for backend, end in self._unchecked.items() if end <= time.monotonic()]:
-            self._unchecked = {backend: end for backend, end in self._unchecked.items() if backend not in ended}
-        elif (version, wanted, running) == self._applied:
+        if (version, wanted, running) == self._applied:
             return None
         self._applied = None
         if not served:
@@ -297,9 +292,7 @@ class Proxy:
         held = {row["# pxname"] for row in rows if row["svname"] == holding.SERVER and row["status"] != "MAINT"}
         # in this order, so that a request either finds a server or waits
         await _switch_holding(wanted.held - held, "ready")
-        self._unchecked |= dict.fromkeys(held - wanted.held, time.monotonic() + holding.UNCHECKED_SECONDS)
         for backend, places in wanted.servers.items():
-            is_checked = len(places) > 1 or backend not in self._unchecked
             for place in sorted(places):
                 name = f"{backend}/{server_name(place)}"
                 if (backend, place) not in present:
@@ -310,11 +303,8 @@ class Proxy:
                         raise OSError(f"HAProxy does not add the server {name}: {said.strip()}")
                     if backend in wanted.sticky:  # an added server has no cookie before this
                         await ask(f"enable dynamic-cookie backend {backend}")
-                if (status := present.get((backend, place), "MAINT")).startswith("MAINT"):
-                    check = f"{'enable' if is_checked else 'disable'} health {name}"
-                    await ask(f"{check}; set server {name} state ready; set server {name} health up")
-                elif status == "no check" and is_checked:
-                    await ask(f"enable health {name}")
+                if present.get((backend, place), "MAINT").startswith("MAINT"):
+                    await ask(f"enable health {name}; set server {name} state ready; set server {name} health up")
         await _switch_holding(held - wanted.held, "maint")
         for backend, place in present:
             if place not in wanted.servers.get(backend, ()):
