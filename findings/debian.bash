@@ -61,3 +61,22 @@ exec $(find programs -name 'ld-linux*' | head -n 1) --library-path $libraries pr
 EOF
     chmod +x haproxy
 }
+
+# two_systemds PROGRAM: make "252/run" and "257/run" run that program of Debian 12's and Debian 13's systemd, each with its own libraries
+two_systemds() {
+    local pair libraries
+    for pair in bookworm:252 trixie:257; do
+        mkdir "${pair#*:}"
+        (
+            cd "${pair#*:}" || exit
+            debian "${pair%:*}" "systemd=${pair#*:}." libsystemd-shared libc6 libacl1 libaudit1 libblkid1 libcap-ng0 libcap2 libcrypt1 liblz4-1 \
+                liblzma5 libmount1 libpam0g libpcre2-8-0 libseccomp2 libselinux1 libzstd1 zlib1g "libssl3$([ "$pair" = bookworm:252 ] || echo t64)"
+            libraries=$(find "$PWD/programs" -name 'lib*.so*' -printf '%h\n' | sort -u | paste -s -d :)
+            cat > run << EOF
+#!/bin/sh
+exec $(find "$PWD/programs" -type f -name 'ld-linux*') --library-path $libraries $(find "$PWD/programs" -type f -path "*/bin/$1") "\$@"
+EOF
+            chmod +x run
+        )
+    done
+}
