@@ -49,34 +49,34 @@ timeout 60 bash -c 'until grep -q "ready to serve client requests" log; do sleep
 EOF
 }
 
-# haproxy13 VERSION: unpack that HAProxy of Debian 13, and make "./haproxy" run it with its own C library, as this machine's may be older
-haproxy13() {
+# write_wrapper PROGRAM FILE: make FILE run a program of "programs" with the C library there, as this machine's may be older
+write_wrapper() {
     local libraries
+    libraries=$(find "$PWD/programs" -name 'lib*.so*' -printf '%h\n' | sort -u | paste -s -d :)
+    cat > "$2" << EOF
+#!/bin/sh
+exec $(find "$PWD/programs" -type f -name 'ld-linux*') --library-path $libraries $(find "$PWD/programs" -type f -path "*bin/$1") "\$@"
+EOF
+    chmod +x "$2"
+}
+
+# haproxy13 VERSION: unpack that HAProxy of Debian 13, and make "./haproxy" run it
+haproxy13() {
     debian13 "haproxy=$1" libc6 libcrypt1 libjemalloc2 liblua5.4-0 libopentracing-c-wrapper0t64 libopentracing1 libpcre2-8-0 libssl3t64 \
         libstdc++6 libgcc-s1 zlib1g libzstd1
-    libraries=$(find "$PWD/programs" -name 'lib*.so.*' -printf '%h\n' | sort -u | paste -s -d :)
-    cat > haproxy << EOF
-#!/bin/sh
-exec $(find programs -name 'ld-linux*' | head -n 1) --library-path $libraries programs/usr/sbin/haproxy "\$@"
-EOF
-    chmod +x haproxy
+    write_wrapper haproxy haproxy
 }
 
 # two_systemds PROGRAM: make "252/run" and "257/run" run that program of Debian 12's and Debian 13's systemd, each with its own libraries
 two_systemds() {
-    local pair libraries
+    local pair
     for pair in bookworm:252 trixie:257; do
         mkdir "${pair#*:}"
         (
             cd "${pair#*:}" || exit
             debian "${pair%:*}" "systemd=${pair#*:}." libsystemd-shared libc6 libacl1 libaudit1 libblkid1 libcap-ng0 libcap2 libcrypt1 liblz4-1 \
                 liblzma5 libmount1 libpam0g libpcre2-8-0 libseccomp2 libselinux1 libzstd1 zlib1g "libssl3$([ "$pair" = bookworm:252 ] || echo t64)"
-            libraries=$(find "$PWD/programs" -name 'lib*.so*' -printf '%h\n' | sort -u | paste -s -d :)
-            cat > run << EOF
-#!/bin/sh
-exec $(find "$PWD/programs" -type f -name 'ld-linux*') --library-path $libraries $(find "$PWD/programs" -type f -path "*/bin/$1") "\$@"
-EOF
-            chmod +x run
+            write_wrapper "$1" run
         )
     done
 }
