@@ -65,6 +65,7 @@ LIBRARIES = (
     "packaging",
     "requests",
     "resolvelib",
+    "wsproto",
     "yaml",
 )
 WANTED = (*PROGRAMS, *(f"python3-{name}" for name in LIBRARIES), "patchelf")

@@ -21,7 +21,10 @@ from support.lab import DISTRIBUTION_ETCD, Lab, unchanged, words
 ARCHIVE = {
     *("busybox-static", "ca-certificates", "conntrack-tools", "etcd", "iproute", "iptables-nft", "moby-engine"),
     *("nftables", "wireguard-tools"),
-    *(f"python3-{name}" for name in ("aiohttp", "cryptography", "dbus-fast", "dns", "h2", "pyyaml", "requests")),
+    *(
+        f"python3-{name}"
+        for name in ("aiohttp", "cryptography", "dbus-fast", "dns", "h2", "pyyaml", "requests", "wsproto")
+    ),
 }
 DISGUISE = r"""
 set -eu

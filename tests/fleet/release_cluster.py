@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterat
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 import pytest
 from aiohttp import web
@@ -72,6 +72,9 @@ from flotilla.fleetd.protection.operations import Operations
 from flotilla.fleetd.releases import images, rollout
 from flotilla.fleetd.releases.observe import FailureDetector
 from flotilla.fleetd.releases.store import ReleaseStore
+from flotilla.fleetd.streams.link import Link, MachineCall
+from flotilla.fleetd.streams.peers import Identity, Peers, Serve
+from flotilla.fleetd.streams.server import StreamServer
 from flotilla.fleetd.volumes.upkeep import VolumeUpkeep
 
 T = TypeVar("T")
@@ -131,6 +134,13 @@ class ReleaseCluster:
         self.counted: dict[str, int] = {}
         """The crashes of each replica that it has counted."""
         self.journal = "it says why\n"
+        self.streams: list[tuple[str, MachineCall]] = []
+        """Those that were opened, each with the letter of its machine."""
+        self.silent = ""
+        """The letters of the machines that take none."""
+        self.serve: Serve | None = None
+        """What answers them in place of fleetd's own."""
+        self._peers: list[Peers] = []
         self.machines: list[FakeMachine] = []
         self._url, self._folder = etcd_url, folder
         (folder / "key").write_text("of the files")
@@ -151,7 +161,7 @@ class ReleaseCluster:
         files = FileStore(machine.etcd, machine.keys, self._cipher)
         machine.agent.files.store = files
         machine.presence.machine = replace(machine.presence.machine, name=f"core-{machine.id[0]}", version=__version__)
-        machine.engine.leader_jobs.append(rollout.Rollouts(machine.engine, ReleaseStore(files)).run)
+        machine.engine.leader_jobs.append(rollout.Rollouts(machine.engine, ReleaseStore(files), self.execute).run)
         machine.engine.leader_jobs.append(images.ImageCopies(machine.engine, machine.etcd, machine.keys).run)
         machine.engine.leader_jobs.append(VolumeUpkeep(machine.engine, machine.etcd, self._ask).run)
         machine.engine.leader_jobs.append(Operations(machine.engine, ReleaseStore(files), self._ask).run)
@@ -170,6 +180,7 @@ class ReleaseCluster:
         self.store = ReleaseStore(FileStore(self._api.etcd, self._api.keys, self._cipher))
         self.api: Registry = self._api.registry
         self.api.execute = self.execute  # type: ignore[method-assign]
+        self.api.open_stream = self.open_stream  # type: ignore[method-assign]
         self._runner = make_runner(make_app(self.api, self._api.id, files=self.store.files), shutdown_timeout=0.1)
         await self._runner.setup()
         await web.UnixSite(self._runner, str(self.socket)).start()
@@ -317,6 +328,15 @@ class ReleaseCluster:
         else:
             yield Answer(self.journal if request.what == "journal" else "", 0)
 
+    async def open_stream(self, machine: str, call: MachineCall) -> Link:
+        """Have this process answer as that machine, with the programs in PATH and the socket ``supervisor``."""
+        if machine[0] in self.silent:
+            raise OSError("no connection")
+        self.streams.append((machine[0], call))
+        serve = self.serve or StreamServer(supervisor=str(self._folder / "supervisor")).serve
+        self._peers.append(Peers(self._api.etcd, self._api.keys, machine, cast(Identity, None), serve))
+        return await self._peers[-1].open(machine, call)
+
     def fail(self, image: str) -> None:
         """Have containers of this image fail at their start."""
         for machine in self.machines:
@@ -394,8 +414,7 @@ class ReleaseCluster:
 def release_cluster(etcd_url: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ReleaseCluster]:
     cluster = ReleaseCluster(etcd_url, folder)
     cluster.spy_on_monitoring(monkeypatch)
-    for module in (rollout, images):
-        monkeypatch.setattr(module, "execute", lambda _etcd, _keys, machine, request: cluster.execute(machine, request))
+    monkeypatch.setattr(images, "execute", lambda _etcd, _keys, machine, request: cluster.execute(machine, request))
     thread = threading.Thread(target=cluster.loop.run_forever, daemon=True)
     thread.start()
     cluster.run(cluster.start())

@@ -48,7 +48,7 @@ def test_fleetctl_needs_nothing_but_python(ctl: Ctl, programs: Path) -> None:
 
 def test_machines_get_what_the_daemon_needs() -> None:
     project = tomllib.loads((FLEET / "pyproject.toml").read_text())["project"]
-    assert project["dependencies"] == ["pyyaml>=6", "cryptography>=38"]
+    assert project["dependencies"] == ["pyyaml>=6", "cryptography>=38", "wsproto>=1.2"]
     pinned = (ROOT / "roles" / "fleet" / "files" / "requirements.txt").read_text()
     for requirement in ("cryptography", *project["optional-dependencies"]["daemon"]):
         assert re.search(rf"^{re.split('[>=]', requirement)[0]}==", pinned, re.MULTILINE), requirement

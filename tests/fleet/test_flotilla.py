@@ -51,7 +51,6 @@ def test_from_up_to_down(shop: Shop) -> None:
     replicas = json.loads(shop.ok("ps", "--format=json"))
     assert [(one["service"], one["state"], one["image"]) for one in replicas] == [("web", "running", "web:1")] * 2
     assert shop.ok("ls").splitlines()[1].split()[:4] == ["shop", "2/2", "1", "deployed"]
-    assert shop.ok("logs", "web").splitlines() == ["shop-web@1: it says why", "shop-web@2: it says why"]
     everything = shop.cluster.run(shop.cluster.store.etcd.prefix(shop.cluster.store.keys.prefix)).kvs
     assert not any(b"canary" in kv.value for kv in everything)
 

@@ -9,8 +9,9 @@ import asyncio
 import os
 import shlex
 import subprocess
-from contextlib import aclosing
+from contextlib import aclosing, closing
 from pathlib import Path
+from typing import cast
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._host.units import journal_tail
@@ -18,8 +19,14 @@ from ctl_runner import F2, Ctl, running
 from support import debian
 
 from flotilla.common.unit.option import UnitOption
+from flotilla.etcd import Etcd
+from flotilla.fleetd.cluster.keys import Keys
 from flotilla.fleetd.cluster.model import Target, Unit
 from flotilla.fleetd.cluster.remote_exec import Request, run
+from flotilla.fleetd.streams.journal import LogSource, ReadLogs
+from flotilla.fleetd.streams.logs import Gatherer, Part
+from flotilla.fleetd.streams.peers import Identity, Peers
+from flotilla.fleetd.streams.server import StreamServer
 
 BOTH = "libacl1 libaudit1 libblkid1 libc6 libcap2 libcap-ng0 libcrypt1 libmount1 libpam0g libpcre2-8-0 libseccomp2"
 BOTH += " libselinux1 libsystemd-shared libzstd1"
@@ -29,6 +36,7 @@ PACKAGES = {"bookworm": f"systemd {BOTH} {OLD}", "trixie": f"systemd {BOTH} liba
 VERSIONS = {"bookworm": "252", "trixie": "257"}
 #: Line N of the unit is written half a second after START + N, and one of another unit just after it.
 START, COUNT, UNIT = 1_700_000_000, 300, "web.service"
+WEB = LogSource("web", "shop-web")
 #: --lines, --since and --until in seconds after START, and the lines that they mean.
 CASES = [
     (3, None, None, range(297, 300)),
@@ -55,9 +63,14 @@ def unpack(suite: str, program: str) -> list[str]:
 def journal(tmp_path_factory: pytest.TempPathFactory) -> Path:
     entries = [
         f"__REALTIME_TIMESTAMP={(START + number) * 10**6 + offset}\n__MONOTONIC_TIMESTAMP={number * 10**6 + offset}\n"
-        f"_BOOT_ID={'b' * 32}\n_SYSTEMD_UNIT={unit}\nPRIORITY=6\nMESSAGE={word} {number}\n\n"
+        f"_BOOT_ID={'b' * 32}\n_SYSTEMD_UNIT={unit}\nPRIORITY=6\nMESSAGE={word} {number}\n"
+        f"_UID={uid}\nFLOTILLA_SERVICE={service}\nOBJECT_SYSTEMD_UNIT={service}@{number % 2 + 1}.service\n\n"
         for number in range(COUNT)
-        for offset, unit, word in ((500_000, UNIT, "line"), (600_000, "other.service", "other"))
+        for offset, unit, word, service, uid in (
+            (500_000, UNIT, "line", "shop-web", 0),
+            (600_000, "other.service", "other", "shop-db", 0),
+            (700_000, "user.service", "forged", "shop-web", 1000),
+        )
     ]
     file = tmp_path_factory.mktemp("journal") / "test.journal"
     writer = [*unpack("bookworm", "systemd-journal-remote"), f"--output={file}", "-"]
@@ -88,11 +101,38 @@ def parse_numbers(text: str) -> list[int]:
 
 
 async def test_fleetd_gives_the_last_lines_of_a_period() -> None:
-    """It answers flotilla logs, fleetctl journal, the page, and a release that has failed."""
+    """It answers fleetctl journal, the page, and a release that has failed."""
     for lines, *period, meant in CASES:
         since, until = (0 if time is None else START + time for time in period)
         answers = [one async for one in run(Request("journal", UNIT, lines, "short-unix", since=since, until=until))]
         assert (parse_numbers("".join(one.text for one in answers)), answers[-1].code) == (list(meant), 0), period
+
+
+async def read_logs(call: ReadLogs) -> list[Part]:
+    """Return all that a cluster of this one machine gives."""
+    peers = Peers(cast(Etcd, None), Keys(), "a", cast(Identity, None), StreamServer().serve)
+    with closing(Gatherer(lambda _name: call, peers.open)) as gatherer:
+        parts = [part async for part in gatherer.read_past({"a": "core-a"}, call.tail)]
+    await asyncio.gather(*peers._tasks)
+    return [one for part in parts for one in ([part] if isinstance(part, str) else map(tuple, part))]
+
+
+async def test_the_logs_of_a_service_are_the_last_lines_of_a_period() -> None:
+    for lines, *period, meant in CASES:
+        since, until = (0 if time is None else (START + time) * 10**6 for time in period)
+        found = await read_logs(ReadLogs((WEB,), since, until, None if lines > COUNT else lines))
+        assert found == [((START + n) * 10**6 + 500_000, "web", str(n % 2 + 1), f"line {n}") for n in meant], period
+
+
+async def test_a_pattern_is_applied_before_the_last_lines_are_counted() -> None:
+    both = (WEB, LogSource("db", "shop-db"))
+    found = await read_logs(ReadLogs(both, tail=2, grep=r" 1\d7$"))
+    assert [line[3] for line in found] == ["line 187", "other 187", "line 197", "other 197"]
+    assert [line[3] for line in await read_logs(ReadLogs(both, grep="(?i)^LINE 29[89]"))] == ["line 298", "line 299"]
+    assert await read_logs(ReadLogs(both, grep="LINE")) == await read_logs(ReadLogs(both, tail=5, grep="LINE")) == []
+    (problem,) = await read_logs(ReadLogs(both, tail=5, grep="("))
+    assert "core-a" in problem
+    assert "Bad pattern" in problem
 
 
 async def test_following_begins_with_the_last_lines() -> None:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import aclosing, suppress
 from pathlib import Path
 
 import pytest
@@ -21,18 +20,13 @@ from flotilla.fleetd.cluster.remote_exec import Answer, Executor, Request, Reque
 from flotilla.fleetd.runtime.rate_limit import RateLimit
 
 ME = "a" * 32
-JOURNALCTL = """#!/bin/sh
-echo "args: $*"
-case "$*" in *--follow*) n=0; while [ $n -lt 200 ]; do echo "line $n"; n=$((n+1)); sleep 0.05; done; echo $$ > %s;; esac
-exit 0
-"""
 
 
 @pytest.fixture
 async def etcd(
     etcd_process: EtcdProcess, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> AsyncIterator[tuple[Etcd, Keys]]:
-    scripts = {"journalctl": JOURNALCTL % (tmp_path / "ended"), "systemctl": "#!/bin/sh\necho $*\nexit 3\n"}
+    scripts = {"journalctl": "", "systemctl": "#!/bin/sh\necho $*\nexit 3\n"}
     for name, text in scripts.items():
         (tmp_path / name).write_text(text)
         (tmp_path / name).chmod(0o755)
@@ -69,28 +63,9 @@ async def test_the_error_stream_spoils_no_report(
     assert (await remote_exec.ask_this_machine(MachineRequest.of())).failure == failure
 
 
-async def test_journal_lines(etcd: tuple[Etcd, Keys]) -> None:
-    answer = await whole(etcd, Request("journal", "u.service", lines=7, output="cat"))
-    assert answer == Answer("args: --no-pager --lines=7 --unit=u.service --output=cat\n", 0)
-
-
 def test_a_journal_is_followed_whatever_boot_the_sandbox_sees() -> None:
     assert "--merge" in command(Request("journal", "u.service", follow=True))
     assert "--merge" not in command(Request("journal", "u.service"))
-
-
-async def test_following_ends_with_the_asker_and_leaves_nothing(etcd: tuple[Etcd, Keys], tmp_path: Path) -> None:
-    seen = ""
-    answers = execute(*etcd, ME, Request("journal", "u.service", follow=True))
-    async for answer in answers:
-        seen += answer.text
-        if "line 5" in seen:
-            break
-    await answers.aclose()  # type: ignore[attr-defined]
-    await asyncio.sleep(0.3)
-    client, keys = etcd
-    assert not (await client.prefix(keys.prefix)).kvs
-    assert not (tmp_path / "ended").exists()
 
 
 async def test_who_stops_following_a_chatty_unit_leaves_no_process(tmp_path: Path, etcd: tuple[Etcd, Keys]) -> None:
@@ -101,49 +76,10 @@ async def test_who_stops_following_a_chatty_unit_leaves_no_process(tmp_path: Pat
         await answers.aclose()
 
 
-async def test_a_long_journal_is_cut_and_says_so(
-    tmp_path: Path, etcd: tuple[Etcd, Keys], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(remote_exec, "ANSWER_MOST", 2**20)
-    (tmp_path / "journalctl").write_text("#!/bin/sh\nexec yes zwölf\n")
-    answer = await whole(etcd, Request("journal", "u.service", lines=100_000))
-    assert answer.code == 1
-    assert 0.7 * 2**20 < len(answer.text.encode()) < 1.2 * 2**20
-    lines = answer.text.splitlines()
-    assert (
-        lines[-1]
-        == "-- cut here, an answer has at most 1 MiB: ask for fewer lines, or go over ssh (fleetctl journal --ssh) --"
-    )
-    assert set(lines[:-2]) == {"zwölf"}, "a letter was cut in two"
-
-
-async def test_etcd_is_not_filled_with_journals(
-    tmp_path: Path, etcd: tuple[Etcd, Keys], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Who follows one gets it more slowly and is in nobody's way; who asks for too much is told."""
-    client, _keys = etcd
-    monkeypatch.setattr(remote_exec, "JOURNALS_BURST", 2**18)
-    monkeypatch.setattr(remote_exec, "JOURNALS_RATE", 2**10)
-    keys = Keys(f"/{tmp_path.name}/busy/")
-    executor = asyncio.create_task(Executor(client, keys, ME).run())
-    few, many = (tmp_path / "journalctl").read_text(), "#!/bin/sh\nexec yes line\n"
-    (tmp_path / "journalctl").write_text(many)
-    size = 0
-    with suppress(TimeoutError):
-        async with (
-            asyncio.timeout(2),
-            aclosing(execute(client, keys, ME, Request("journal", "u.service", follow=True))) as answers,
-        ):
-            async for answer in answers:
-                size += len(answer.text)
-    assert size < 2**19
-    (tmp_path / "journalctl").write_text(few)
-    assert (await whole((client, keys), Request("journal", "u.service"))).code == 0
-    (tmp_path / "journalctl").write_text(many)
-    answer = await whole((client, keys), Request("journal", "u.service"))
-    assert "more of this machine's journals was read than etcd should carry: ask again in " in answer.text
-    assert (await whole((client, keys), Request("status", "u.service"))).code == 3
-    executor.cancel()
+async def test_no_journal_passes_through_etcd(etcd: tuple[Etcd, Keys], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(remote_exec, "FIRST_ANSWER_SECONDS", 1.0)
+    with pytest.raises(EtcdError, match="did not answer"):
+        await whole(etcd, Request("journal", "u.service"))
 
 
 def test_an_allowance() -> None:
@@ -165,16 +101,12 @@ async def test_a_machine_that_is_not_there(etcd: tuple[Etcd, Keys], monkeypatch:
             pass
 
 
-@pytest.mark.parametrize(
-    "request_", [Request("restart", "u.service"), Request("journal", "u.service", 0, "cat", follow=True)]
-)
 async def test_what_takes_long_is_not_taken_for_a_machine_that_is_gone(
-    etcd: tuple[Etcd, Keys], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request_: Request
+    etcd: tuple[Etcd, Keys], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for name in ("systemctl", "journalctl"):
-        (tmp_path / name).write_text("#!/bin/sh\nsleep 1.5\necho late\nexit 4\n")
+    (tmp_path / "systemctl").write_text("#!/bin/sh\nsleep 1.5\necho late\nexit 4\n")
     monkeypatch.setattr(remote_exec, "FIRST_ANSWER_SECONDS", 1.0)
-    assert await whole(etcd, request_) == Answer("late\n", 4)
+    assert await whole(etcd, Request("restart", "u.service")) == Answer("late\n", 4)
 
 
 async def test_garbage_questions_are_survived(etcd: tuple[Etcd, Keys]) -> None:

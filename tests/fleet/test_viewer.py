@@ -166,7 +166,8 @@ def test_a_viewer_reads_no_password_and_still_sees_what_runs(shop: Shop) -> None
     with as_viewer():
         assert [shop.ok(*words) for words in commands] == shown_to_admins
         assert "shop" in shop.ok("ls")
-        assert "role operator" in shop.refused("logs", "web")
+        for words in (["exec", "web"], ["run", "web"], ["cp", "web:/etc/passwd", "-"]):
+            assert "role operator" in shop.refused(*words)
         for command in ("list-units", "list-unit-files", "list-machines", "notices"):
             assert fleetctl([f"--endpoint=unix://{shop.cluster.socket}", command]) == 0
 

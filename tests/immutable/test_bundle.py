@@ -26,7 +26,7 @@ from flotilla.common.layout import BUNDLE
 ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
 PYTHON = """
 import aiohttp.web, ansible.release, ctypes
-import dbus_fast.aio, dns.message, h2.connection, jinja2, lzma, requests, ssl, yaml
+import dbus_fast.aio, dns.message, h2.connection, jinja2, lzma, requests, ssl, wsproto, yaml
 from cryptography.hazmat.primitives.asymmetric import ec
 ec.generate_private_key(ec.SECP256R1())
 print(yaml.CSafeLoader.__name__, ssl.get_default_verify_paths().openssl_capath)

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""How long a certificate lives. fleetctl uses it, too, which has nothing but Python's own library."""
+"""Reads and makes certificates with ``openssl``, as fleetctl has nothing but Python's own library."""
 
 from __future__ import annotations
 
@@ -31,3 +31,10 @@ def read_certificate(path: Path) -> Certificate:
     except (OSError, ValueError, subprocess.TimeoutExpired) as exc:
         return Certificate(str(path), problem=str(exc))
     return Certificate(str(path), "CA:TRUE" in done.stdout, until, since=since)
+
+
+def build_self_signing_command(key: Path, certificate: Path) -> list[str]:
+    """Return the command that writes a new key and a certificate for it, which others know by its bytes alone."""
+    kind = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=flotilla", "-days", "1")
+    # the bundle has no openssl.cnf
+    return ["openssl", "req", "-x509", *kind, "-config", "/dev/null", "-keyout", str(key), "-out", str(certificate)]

@@ -8,6 +8,9 @@ from __future__ import annotations
 
 import shlex
 
+#: Fields of what a replica's container has printed: its unit, by which ``--unit`` finds it, and its service.
+UNIT_FIELD, SERVICE_FIELD = "OBJECT_SYSTEMD_UNIT", "FLOTILLA_SERVICE"
+
 # With --lines, journalctl 252 gives the first lines after --since, and applies --until to the journal's last lines.
 # Backwards, all versions count alike: so find the oldest of the wanted entries that way, and print from there.
 _FROM_OLDEST = """\

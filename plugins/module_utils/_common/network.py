@@ -411,10 +411,6 @@ def access_log(application: str) -> str:
     return f"{_ACCESS_LOG}{application}.service"
 
 
-def is_access_log(name: str) -> bool:
-    return name.startswith(_ACCESS_LOG)
-
-
 def allowed_values(metadata: Iterable[str]) -> dict[str, set[str]]:
     """Map each key of ``KEY=VALUE`` constraints to its allowed values."""
     values: dict[str, set[str]] = {}

@@ -43,7 +43,6 @@ SECTION = "X-Flotilla"
 ORDER_SLICE = "flotilla_order-"
 #: Seconds for which a drain or a release lets a running job go on; well within the playbooks' ``drain_timeout``.
 JOB_FINISH_SECONDS = 180.0
-APPLICATION_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 
 
 def certificates_group(application: str) -> str:

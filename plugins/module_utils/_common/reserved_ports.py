@@ -9,6 +9,8 @@ from __future__ import annotations
 #: First and last host port at which machines receive images and volumes; node/transfer_ports.py hands them out.
 #: They lie above the kernel's default range, from which the engine picks ports for anybody's containers.
 REPLICA_PORTS = (62100, 62999)
+#: At the first of them fleetd takes the streams of other machines, such as logs.
+STREAM_PORT = REPLICA_PORTS[0]
 #: What the process is called that listens at the cluster's ports during the preflight.
 NETWORK_PROBE = "flotilla-probe"
 #: Port of 127.0.0.1 at which Zincati asks fleetd whether its machine may reboot.

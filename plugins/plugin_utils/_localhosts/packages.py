@@ -53,6 +53,7 @@ ROLES = (
     "python3-dnspython",
     "python3-h2",
     "python3-requests",
+    "python3-wsproto",
     "python3-yaml",
     "restic",
     "rsync",

@@ -469,6 +469,7 @@ def plan_fleet(host: Host, cluster: Cluster, controller: Controller, etcd_users:
     coreos, other_keys = _coreos(render), secrets.stored(host, controller, FILES).others
     libraries = [
         "python3-requests",
+        "python3-wsproto",
         "python3-yaml",
         *(["python3-venv"] if venv else LIBRARIES),
     ]

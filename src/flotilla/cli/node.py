@@ -51,10 +51,10 @@ VERBS = {
         ),
     ),
     "await-network": Command("...node.network:await_network", "wait until this machine reaches all others", "SECONDS"),
+    "build": Command("...deploy.build:build_from_input", "build the image that standard input describes and holds"),
     "fetch-image": Command("...node.image_transfer:fetch_image", "copy an image from a machine that has it", "NAME"),
     "kept-images": Command("...node.machine_request:kept_images", "list the images that stored releases need"),
     "machine-request": Command("...node.machine_request:machine_request", "answer the request on standard input"),
-    "run-once": Command("...node.supervisor:run_once", "run a one-off container in the foreground", "JSON"),
     "unsaved-volumes": Command("...node.inventory:print_unsaved", "list the data that are in no backup"),
     "volume-archive": Command(
         "...node.volume_tasks:volume_archive",

@@ -73,9 +73,10 @@ class Endpoint:
 
     def connection(self, timeout: float | None) -> Connection:
         """A connection that is opened by its first request; without ``timeout`` (seconds) it waits for ever."""
-        return Connection(lambda: self._socket(timeout or None), self.host or "localhost")
+        return Connection(lambda: self.open_socket(timeout or None), self.host or "localhost")
 
-    def _socket(self, timeout: float | None) -> socket.socket:
+    def open_socket(self, timeout: float | None) -> socket.socket:
+        """Return a new connection. Raises OSError, and CtlError for certificates that cannot be used."""
         if self.scheme == "unix":
             return unix_socket(self.via or self.path, timeout)
         port = self.port or (443 if self.scheme == "https" else 80)
@@ -84,6 +85,7 @@ class Endpoint:
 
     def _tcp_socket(self, port: int, timeout: float | None) -> socket.socket:
         raw = socket.create_connection((self.host, port), timeout)
+        raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # a request must not wait for the handshake's ACK
         raw.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         for name in ("TCP_KEEPIDLE", "TCP_KEEPALIVE", "TCP_KEEPINTVL"):  # the second is what macOS calls the first
             if hasattr(socket, name):
@@ -228,6 +230,21 @@ class Client(FleetApi):
         except (OSError, WireError) as exc:
             connection.close()
             raise self.endpoint.explain(exc, timeout) from None
+
+    def open_lines(self, path: str, timeout: float) -> Stream:
+        """Return the lines of the answer to a GET, between which so many seconds may pass."""
+        connection, response = self.open("GET", path, timeout)
+        if response.status != 200:
+            raise self.explain_refusal(response.status, self._whole(connection, response, timeout))
+        return Stream(connection, response)
+
+    def explain_refusal(self, status: int, text: bytes) -> CtlError:
+        """Return the error for an answer that does not begin a stream."""
+        body = self._answer(200, text, missing=False)[1]
+        if status in NOT_THERE and not error_message(body):
+            return CtlError("this fleetd has no such stream: upgrade the cluster with site.yml")
+        kind = UnreachableError if status == 503 else CtlError
+        return kind(error_message(body) or f"fleetd answered {status} without a reason; its log may say why")
 
     def _whole(self, connection: Connection, response: Response, timeout: float | None) -> bytes:
         """The body of an answer, with which its connection ends."""

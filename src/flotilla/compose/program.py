@@ -17,10 +17,8 @@ import yaml
 
 from .branches import Use, list_uses
 from .install import ComposeError, find_compose, find_newer_compose
+from .project_name import NAMES, list_usual_files
 
-#: Names of a folder's files, each with those that add to it.
-_NAMES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
-_MORE = ("compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml")
 _SECONDS = 120
 _NESTED = re.compile(r"\$\{[^}]*\$")
 _UNUSED = "flotilla-unused-variable"
@@ -43,7 +41,7 @@ def _named_files(folder: str, variables: t.Mapping[str, str]) -> list[str]:
     with contextlib.suppress(OSError), open(os.path.join(folder, ".env"), "rb") as file:
         if b"COMPOSE_FILE" in file.read():
             # docker compose knows the syntax of that file best
-            reader = Compose([os.path.join(folder, _NAMES[0])], "", variables)
+            reader = Compose([os.path.join(folder, NAMES[0])], "", variables)
             known = reader.variables(["COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR"], "unnamed")
     return list(filter(None, known.get("COMPOSE_FILE", "").split(known.get("COMPOSE_PATH_SEPARATOR") or os.pathsep)))
 
@@ -57,10 +55,9 @@ def files_of(path: str, variables: t.Mapping[str, str]) -> list[str]:
         return [path]
     if named := _named_files(path, variables):
         return [os.path.normpath(os.path.join(path, name)) for name in named]
-    present = [[name for name in names if os.path.exists(os.path.join(path, name))][:1] for names in (_NAMES, _MORE)]
-    if not present[0]:
-        raise ComposeError(f"{path} has no {_NAMES[0]}: give the path of the file")
-    return [os.path.join(path, name) for names in present for name in names]
+    if not (files := list_usual_files(path)):
+        raise ComposeError(f"{path} has no {NAMES[0]}: give the path of the file")
+    return files
 
 
 class Compose:

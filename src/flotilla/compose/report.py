@@ -10,7 +10,7 @@ import dataclasses
 import os
 import typing as t
 
-from ..spec.deployment import service_name
+from ..client.service_names import service_name
 from .source import Source
 from .trees import Tree
 

@@ -5,14 +5,21 @@
 
 from __future__ import annotations
 
+import os
 import shlex
+import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import IO
 
-from ..client.errors import CtlError
-from ..client.ssh import no_program
+from ..client.api import Client
+from ..client.errors import CtlError, UsageError
+from ..client.session import Session
+from ..client.stream_calls import BuildImage, Target, decode_message
+from ..client.streams import Stream, write_to
 from ..common.layout import OPT, USR
 from ..common.releases import ClusterMachine
 from ..compose.context import FILES, SECRETS, name_dockerfile, name_folder, pack
@@ -76,21 +83,50 @@ def note_script(build: Build) -> str:
     return f"{{ {path} docker-images {shlex.quote(build.name)} >/dev/null 2>&1 || :; }}"
 
 
-def run_build(build: Build, command: Callable[[Sequence[str]], list[str]] = list) -> None:
-    """Build an image, with the engine's output on standard error. Raises CtlError.
-
-    :param command: returns the call that runs these words as root where the image is built; by default, here
-    """
-    words = command(["sh", "-c", f"{build_script(build)} && {note_script(build)}"])
+@contextmanager
+def _pack(build: Build) -> Iterator[IO[bytes]]:
+    """Give a file with the archive of a build, at its beginning. Raises CtlError."""
     with tempfile.TemporaryFile() as context:
         try:
             pack(build, context)
+            context.flush()
             context.seek(0)
         except OSError as error:
             raise CtlError(f"Nothing was changed. The sources of {build.image} cannot be packed: {error}") from None
-        try:
-            done = subprocess.run(words, stdin=context, stdout=sys.stderr, check=False)
-        except FileNotFoundError:
-            raise no_program(words) from None
-    if done.returncode:
+        yield context
+
+
+def _build_command(build: Build) -> list[str]:
+    return ["sh", "-c", f"{build_script(build)} && {note_script(build)}"]
+
+
+def _check_status(build: Build, status: int) -> None:
+    if status:
         raise CtlError(f"Nothing was changed. The build of {build.image} failed: see the lines above")
+
+
+def run_build(build: Build) -> None:
+    """Build an image on this machine, with the engine's output on standard error. Raises CtlError."""
+    with _pack(build) as context:
+        _check_status(build, subprocess.call(_build_command(build), stdin=context, stdout=sys.stderr))
+
+
+def stream_build(client: Client, build: Build, machine: ClusterMachine) -> None:
+    """Build an image on a machine of the cluster, with the engine's output on standard error. Raises CtlError."""
+    call = BuildImage(build.name, tuple(build.options), tuple(build.contexts), tuple(build.secrets))
+    with _pack(build) as context:
+        _check_status(build, Stream(call, Target(machine=machine.id), context.fileno()).run(client, write_to(2)))
+
+
+def build_from_input(_session: Session, _arguments: list[str]) -> int:
+    """``node build``: a machine's part of :func:`stream_build`. It reads a line with the call, then the archive."""
+    line = bytearray()
+    while (byte := os.read(0, 1)) not in (b"", b"\n"):  # the rest is for tar
+        line += byte
+    try:
+        call = decode_message(BuildImage, bytes(line))
+    except ValueError as error:
+        raise UsageError(f"the first line of the input describes no build: {error}") from None
+    contexts, secrets = dict.fromkeys(call.contexts, ""), dict.fromkeys(call.secrets, "")
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    os.execvp("sh", _build_command(Build(call.tag, "", options=call.options, contexts=contexts, secrets=secrets)))

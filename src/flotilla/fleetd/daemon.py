@@ -57,6 +57,8 @@ from .releases.rollout import Rollouts
 from .releases.store import ReleaseStore
 from .runtime.state_files import StateFiles
 from .runtime.tasks import cancel_and_wait
+from .streams.peers import Identity, Peers
+from .streams.server import StreamServer
 from .volumes.upkeep import VolumeUpkeep
 
 log = logging.getLogger(__name__)
@@ -220,6 +222,7 @@ class Daemon:
             users["machine"].password,
         )
         self.etcd.probe = keys.leader
+        identity = Identity(state_files.directory)
         self.machine = Machine(
             read_machine_id(),
             address,
@@ -230,6 +233,7 @@ class Daemon:
             cpus=float(os.cpu_count() or 1),
             booted=booted(),
             name=socket.gethostname(),
+            stream_certificate=identity.certificate,
         )
         self.registry = Registry(self._etcd_as(users["api"]), keys)
         self.systemd = Systemd(
@@ -246,11 +250,13 @@ class Daemon:
         )
         self.engine.presence = self.presence
         self.files = FileStore(self.registry.etcd, keys, Cipher())
-        self.engine.leader_jobs.append(Rollouts(self.engine, ReleaseStore(self.files)).run)
+        self.engine.leader_jobs.append(Rollouts(self.engine, ReleaseStore(self.files), self.registry.execute).run)
         self.engine.leader_jobs.append(ImageCopies(self.engine, self.registry.etcd, keys).run)
         self.engine.leader_jobs.append(VolumeUpkeep(self.engine, self.registry.etcd, self.registry.ask).run)
         self.engine.leader_jobs.append(Operations(self.engine, ReleaseStore(self.files), self.registry.ask).run)
         self.executor = Executor(self.etcd, keys, self.machine.id, self.agent.local.services)
+        streams = StreamServer(self.agent.local.services)
+        self.registry.peers = self.peers = Peers(self.registry.etcd, keys, self.machine.id, identity, streams.serve)
         self.executor.before_restart = self.agent.volumes.refusal
         self.executor.after_restart = self.agent.publish_now
         tell = (self.presence.tell_warnings, self.presence.tell_certificates_end)
@@ -329,6 +335,7 @@ class Daemon:
             self.notifier.follow(),
             self.notifier.run(),
             self.executor.run(),
+            self.peers.run(),
             self.agent.quadlets.follow(self.presence.tell_podman),
         ]
         updates = OsUpdates.of_service(self.state_files) if self.config.self_updating else None

@@ -36,6 +36,7 @@ from typing import IO, NamedTuple
 from ..client.applications import Cluster
 from ..client.errors import CtlError, UsageError
 from ..client.session import Session, local_machine_id, out
+from ..common.certificate import build_self_signing_command
 from ..common.image_names import is_kept_name, kept_name
 from ..common.machine_calls import DeliverImage, InspectImages
 from ..common.machine_requests import Image, ImageDelivery, ImageFetch, MachineRequest
@@ -164,9 +165,7 @@ def listening(name: str, address: str) -> Iterator[Receiver]:
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     with tempfile.TemporaryDirectory() as folder:
         key, certificate = Path(folder, "key"), Path(folder, "certificate")
-        kind = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=flotilla image")
-        files = ("-config", "/dev/null", "-keyout", str(key), "-out", str(certificate))  # the bundle has no openssl.cnf
-        output("openssl", "req", "-x509", *kind, "-days", "1", *files)
+        output(*build_self_signing_command(key, certificate))
         context.load_cert_chain(certificate, key)
         fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(certificate.read_text())).hexdigest()
     delivery = ImageDelivery(name, address, next_replica_port(), fingerprint, secrets.token_hex(16))

@@ -31,7 +31,7 @@ from ..client.errors import CtlError
 from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..common.layout import RUNTIME
-from ..common.releases import APPLICATION_NAME
+from ..common.unit.name import APPLICATION_NAME
 from ..common.volumes import POOL_FOLDER, POOL_UNIT, StoredSnapshot, size_text
 from .programs import output, reason, run
 

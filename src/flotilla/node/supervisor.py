@@ -1,18 +1,15 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Asks this machine's supervisor, and runs the one-off containers that it creates."""
+"""Asks this machine's supervisor."""
 
 from __future__ import annotations
 
 import json
-import os
 import socket
 import time
 from typing import Any
 
-from ..client.errors import CtlError, UsageError
-from ..client.session import Session
 from ..common.network import CONTROL_SOCKET
 
 #: Seconds for which it may be away, as while it is upgraded.
@@ -59,15 +56,3 @@ def create_one_off(encoded: object) -> list[str]:
     """Create the container of an encoded ``OneOff``, and return the command that runs it. Raises OSError."""
     container = ask({"action": "create", "one_off": encoded}, seconds=3600)["container"]
     return ["docker", "start", "--attach", "--interactive", container]
-
-
-def run_once(_session: Session, arguments: list[str]) -> int:
-    """``node run-once JSON``: run a one-off container in the foreground, for ``flotilla run``."""
-    try:
-        (text,) = arguments
-        command = create_one_off(json.loads(text))
-    except ValueError:
-        raise UsageError("give the description of one container, as JSON") from None
-    except OSError as error:
-        raise CtlError(str(error)) from None
-    os.execvp(command[0], command)

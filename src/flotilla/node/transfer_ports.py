@@ -13,7 +13,7 @@ from ..common import reserved_ports
 from ..common.layout import RUNTIME
 
 STATE = RUNTIME
-REPLICA_PORTS = range(reserved_ports.REPLICA_PORTS[0], reserved_ports.REPLICA_PORTS[1] + 1)
+REPLICA_PORTS = range(reserved_ports.STREAM_PORT + 1, reserved_ports.REPLICA_PORTS[1] + 1)
 
 
 def next_replica_port() -> int:

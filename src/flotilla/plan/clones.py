@@ -12,8 +12,8 @@ from dataclasses import replace
 from ..common.machine_calls import ListResources
 from ..common.network import has_metadata
 from ..common.protection import RestoredVolume, RestorePlan
-from ..common.releases import APPLICATION_NAME, UPDATE, Change, Clone, ClusterState
-from ..common.unit.name import expand
+from ..common.releases import UPDATE, Change, Clone, ClusterState
+from ..common.unit.name import APPLICATION_NAME, expand
 from ..common.volumes import BACKUP, Volume
 from ..spec.deployment import Deployment
 from ..spec.protection import PERMISSIONS

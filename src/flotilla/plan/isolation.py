@@ -14,12 +14,13 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from ..client.service_names import service_name
 from ..common.network import ALL_ADDRESSES
 from ..common.releases import Clone
 from ..common.unit.records import FILES
 from ..common.volumes import covers, is_folder, outermost
 from ..spec.container import ContainerConfig, Mount, merge_configs
-from ..spec.deployment import Deployment, service_name
+from ..spec.deployment import Deployment
 from ..spec.protection import DEVICES, HOST_NETWORK, INTERNET, PERMISSIONS, SOCKET
 from ..spec.proxy import HTTP, Listen, Proxy
 from ..spec.run_options import parse_arguments

@@ -12,8 +12,8 @@ import typing as t
 from collections import Counter
 
 from ..common.network import ETCD_GATEWAY_PORT, RESOLVER_PORT
-from ..common.releases import APPLICATION_NAME
 from ..common.reserved_ports import REPLICA_PORTS
+from ..common.unit.name import APPLICATION_NAME
 from ..common.unit.records import FILE_MAX
 from ..common.volumes import VOLUME_NAME
 from ..spec import namespaces

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -25,15 +24,6 @@ from .service import Service
 T = TypeVar("T", Service, Proxy)
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
-_NAME_MAX = 48
-
-
-def service_name(application: str, service: str) -> str:
-    """Return what a compose service is called in the cluster; a name that is too long ends with a hash of it."""
-    name = f"{application}-{service}".lower()
-    return (
-        name if len(name) <= _NAME_MAX else f"{name[: _NAME_MAX - 7]}-{hashlib.sha256(name.encode()).hexdigest()[:6]}"
-    )
 
 
 @dataclass(frozen=True)

@@ -16,7 +16,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from ..common import lego_version
 from ..common import route_syntax as syntax
-from ..common.releases import APPLICATION_NAME
+from ..common.unit.name import APPLICATION_NAME
 from .keys import key
 
 HTTP, HTTPS = 80, 443

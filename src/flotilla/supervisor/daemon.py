@@ -5,7 +5,7 @@
 
 A request and its answer are one line of JSON each. ``action`` is ``report``, ``engine``, ``outdated``, ``resources``,
 ``firewall``, ``call``, ``create``, ``release`` or ``fence``. To ``health`` there is a line at each change, for as long
-as it is read. Units use calls.py.
+as it is read; after ``stream`` come the messages of streams.py. Units use calls.py.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ import socket
 import sys
 import time
 from collections.abc import Awaitable, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
@@ -46,6 +46,8 @@ from ..common.unit.faults import NETWORK, Health
 from ..fleetd.cluster.files import Cipher, FileStore
 from ..fleetd.cluster.model import Target, Unit
 from ..fleetd.host.supervisor_client import HEARTBEAT
+from ..fleetd.streams.link import Link as StreamLink
+from ..fleetd.streams.link import MachineCall
 from ..spec.container import ContainerConfig
 from ..spec.replica import OneOff
 from . import diagnosis, draining, resources
@@ -68,6 +70,7 @@ from .network.silence import Silence
 from .network.system import Job, ThreadPerCall
 from .network.view import View
 from .replicas import Replicas
+from .streams import Streams
 from .vitals import Vitals
 
 log = logging.getLogger("flotilla.supervisor")
@@ -117,6 +120,7 @@ class Supervisor:
         self._containers = Containers(settings, self._engine, RUNTIME, self._on_change, self._on_engine)
         self._factory = Factory(self._engine, self._containers, self, machine)
         self._replicas = Replicas(self._factory, machine, self._read_placement)
+        self._streams = Streams(self._factory)
         self._mesh = mesh.Mesh(settings, machine)
         self._kernel, self._proxy = kernel.Kernel(settings), proxy.Proxy()
         self._forwarder, self._connections = Forwarder(), Connections()
@@ -468,11 +472,14 @@ class Supervisor:
         try:
             if (request := json.loads(await reader.readline()))["action"] == "health":
                 await self._tell_health(writer)
+            if request["action"] == "stream":
+                with closing(StreamLink(reader, writer)) as link:
+                    return await self._streams.serve(link, codec.decode(MachineCall, request["call"]))
             answer = await self._answer(request)
         except (OSError, ValueError, KeyError, TypeError) as error:
             answer = {"error": str(error)}
         writer.write(json.dumps(answer).encode() + b"\n")
-        writer.close()
+        return writer.close()
 
     async def _serve(self, sockets: Sequence[socket.socket]) -> None:
         """Begin once it is known what runs; until then systemd holds queries and requests."""
@@ -505,7 +512,7 @@ class Supervisor:
         works += [self._registry.run(), self._containers.follow(), self._containers.attach()]
         works += [kernel.watch(self._repair), self._tick(), self._serve(sockets), self._silence.run()]
         works += [self._vitals.run(), self._watch_proxy(), self._replicas.run(), prune_images(self._engine)]
-        works += [self._factory.files.watch(self._on_change), self._guests.job.run()]
+        works += [self._factory.files.watch(self._on_change), self._guests.job.run(), self._streams.run()]
         tasks = [asyncio.ensure_future(work) for work in (*works, stop.wait())]
         self._on_change()
         await _within(ETCD_SECONDS, self._tunnel.done())

@@ -6,16 +6,18 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import json
 import os
 import socket
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 import aiohttp
 
+from ..client.stream_calls import Command, Size
 from ..common.machine_calls import EngineVersion
 from ..common.network import BRIDGE, ENGINE_NETWORK, GATEWAY_MODE, MESH, Peer
 from ..fleetd.host.docker_api import SOCKET, is_podman
@@ -31,6 +33,7 @@ SLOW_SECONDS = 900.0
 # Pauses before a read is repeated. podman 4.3.1 answers with status 500 if a container is removed while it is being
 # inspected; its issues 10120 and 17341 report the same of lists of containers and of networks.
 READ_RETRY_SECONDS = (0.1, 0.5)
+_FOLDER_MODE = 1 << 31  # of Go's os.FileMode
 # "died" and "remove" are podman's words
 _EVENTS = ["create", "start", "die", "died", "destroy", "remove", "pause", "unpause", "rename", "health_status"]
 
@@ -78,6 +81,36 @@ def split_frames(data: bytes) -> tuple[list[tuple[int, bytes]], bytes]:
     return frames, data[at:]
 
 
+class Attachment(NamedTuple):
+    """The connection to the input and output of a command."""
+
+    reader: asyncio.StreamReader
+    writer: asyncio.StreamWriter
+
+    def close(self) -> None:
+        self.writer.transport.abort()
+
+
+async def _hijack(path: str, body: Json | None) -> Attachment:
+    """Send a request after whose answer the connection carries a command's streams; aiohttp has no way to do that."""
+    attached, text = Attachment(*await asyncio.open_unix_connection(SOCKET)), json.dumps(body) if body else ""
+    head = f"POST {path} HTTP/1.1\r\nHost: docker\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n"
+    try:
+        attached.writer.write(
+            f"{head}Content-Type: application/json\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode()
+        )
+        async with asyncio.timeout(SECONDS):
+            status = int((await attached.reader.readuntil(b"\r\n\r\n")).split()[1])
+            if status >= 400:
+                raise RefusalError(status, (await attached.reader.read(4096)).decode(errors="replace"))
+    except BaseException as error:
+        attached.close()
+        if isinstance(error, (EOFError, TimeoutError)):
+            raise OSError("the container engine does not answer") from None
+        raise
+    return attached
+
+
 class Engine:
     """Every call raises OSError when the engine does not answer, or refuses."""
 
@@ -94,13 +127,19 @@ class Engine:
 
     @asynccontextmanager
     async def _open(
-        self, method: str, path: str, body: Json | None, query: dict[str, str], seconds: float | None
+        self,
+        method: str,
+        path: str,
+        body: Json | None,
+        query: dict[str, str],
+        seconds: float | None,
+        data: AsyncIterator[bytes] | None = None,
     ) -> AsyncIterator[aiohttp.ClientResponse]:
         """Send one request, and give its answer to be read within so many seconds."""
         try:
             async with (
                 asyncio.timeout(seconds),
-                self._session.request(method, f"http://docker{path}", json=body, params=query) as response,
+                self._session.request(method, f"http://docker{path}", json=body, data=data, params=query) as response,
             ):
                 if response.status >= 400:
                     raise RefusalError(response.status, (await response.read()).decode(errors="replace"))
@@ -216,6 +255,71 @@ class Engine:
                 pass
         ended = await self._ask("GET", f"{path}/json")
         return int(_pick(ended, "ExitCode")) or int(bool(ended.get("Running")))
+
+    async def create_exec(self, container: str, command: Command) -> str:
+        """Prepare a command with input and output in a running container, and return its id."""
+        variables = [name if value is None else f"{name}={value}" for name, value in command.environment.items()]
+        body: Json = dict.fromkeys(("AttachStdin", "AttachStdout", "AttachStderr"), True)
+        body |= {"Cmd": command.words, "Env": variables, "User": command.user, "WorkingDir": command.workdir}
+        if size := command.terminal:
+            body |= {"Tty": True, "ConsoleSize": [size.rows, size.columns]}
+        return _pick(await self._exchange("POST", f"/containers/{container}/exec", body, {}, SECONDS), "Id")
+
+    async def start_exec(self, name: str, has_terminal: bool) -> Attachment:
+        return await _hijack(f"/exec/{name}/start", {"Detach": False, "Tty": has_terminal})
+
+    async def find_exec_process(self, name: str) -> int:
+        """Return the number of a command's process on this machine; 0 unless it runs."""
+        known = await self._ask("GET", f"/exec/{name}/json") or {}
+        return int(known.get("Pid") or 0) if known.get("Running") else 0
+
+    async def await_exec(self, name: str) -> int:
+        """Return the exit status of a command whose output has ended. The engine has no request that waits for it."""
+        pause = 0.002
+        while (known := await self._ask("GET", f"/exec/{name}/json")) and known.get("Running"):
+            await asyncio.sleep(pause := min(2 * pause, 1.0))
+        if not known:
+            raise OSError("the container was removed while the command ran")
+        return int(_pick(known, "ExitCode"))
+
+    async def attach(self, container: str) -> Attachment:
+        """Connect to a container before it starts."""
+        return await _hijack(f"/containers/{container}/attach?stream=1&stdin=1&stdout=1&stderr=1", None)
+
+    async def resize(self, path: str, size: Size) -> None:
+        """Set the size of a terminal; ``path`` is ``/containers/ID`` or ``/exec/ID``."""
+        await self._ask("POST", f"{path}/resize", h=str(size.rows), w=str(size.columns))
+
+    async def kill(self, container: str, number: int) -> None:
+        """Send a signal to a container's first process."""
+        await self._ask("POST", f"/containers/{container}/kill", signal=str(int(number)))
+
+    async def wait(self, container: str) -> int:
+        """Return a container's exit status when it has ended."""
+        async with self._open("POST", f"/containers/{container}/wait", None, {}, None) as response:
+            return int(_pick(json.loads(await response.read()), "StatusCode"))
+
+    async def is_folder(self, container: str, path: str) -> bool:
+        """Whether a path of a container leads to a folder, also by a link."""
+        query = {"path": f"{path.rstrip('/')}/."}
+        try:
+            async with self._open("HEAD", f"/containers/{container}/archive", None, query, SECONDS) as response:
+                told = response.headers.get("X-Docker-Container-Path-Stat", "")
+        except RefusalError:  # there is no such path, or it is a file
+            return False
+        return bool(json.loads(base64.urlsafe_b64decode(told))["mode"] & _FOLDER_MODE)
+
+    @asynccontextmanager
+    async def read_archive(self, container: str, path: str) -> AsyncIterator[Callable[[int], Awaitable[bytes]]]:
+        """Give the function that reads a file or folder of a container as a tar archive."""
+        async with self._open("GET", f"/containers/{container}/archive", None, {"path": path}, None) as response:
+            yield response.content.read
+
+    async def write_archive(self, container: str, path: str, archive: AsyncIterator[bytes]) -> None:
+        """Unpack a tar archive into a folder of a container. It never replaces a folder with a file, or the reverse."""
+        query = {"path": path, "noOverwriteDirNonDir": "true"}
+        async with self._open("PUT", f"/containers/{container}/archive", None, query, None, archive) as response:
+            await response.read()
 
     async def follow_output(self, container: Inspection, since: float) -> AsyncGenerator[list[tuple[int, bytes]], None]:
         """Yield frames of what a container has written since a moment (seconds since the epoch), until it ends."""

@@ -27,7 +27,16 @@ from .create_request import Json, build_endpoint, build_request, changes_health_
 from .engine import Engine, RefusalError
 from .file_manager import FileManager
 from .images import Images
-from .inspection import DIGEST_LABEL, JOINS_LABEL, LEASE_LABEL, NAME_LABEL, UNIT_LABEL, Inspection
+from .inspection import (
+    DIGEST_LABEL,
+    JOINS_LABEL,
+    LEASE_LABEL,
+    NAME_LABEL,
+    REPLICA_SERVICE_LABEL,
+    RUN_LABEL,
+    UNIT_LABEL,
+    Inspection,
+)
 from .network.leases import derive_mac
 
 log = logging.getLogger(__name__)
@@ -176,7 +185,7 @@ class Factory:
     async def _create_replica(self, wanted: Wanted, image: str, suffix: str) -> Inspection:
         spec, name = wanted.spec, await self._choose_name(wanted)
         labels = {UNIT_LABEL: wanted.unit, NAME_LABEL: name, DIGEST_LABEL: wanted.digest}
-        own = ContainerConfig(labels={**labels, "flotilla.service": spec.service})
+        own = ContainerConfig(labels={**labels, REPLICA_SERVICE_LABEL: spec.service})
         config = merge_configs(spec.config, own, resolve.choose_logging(spec.config, spec.name, wanted.unit))
         if changes_health_check(config) and is_podman():
             config = inherit_health_check(config, await self.engine.read_health_check(image))
@@ -232,13 +241,16 @@ class Factory:
         return created
 
     async def create_one_off(self, one_off: OneOff) -> str:
-        """Create a container like a replica's, which takes input and is removed when it ends; returns its id."""
+        """Create a container like a replica's, which takes input; returns its id.
+
+        The engine removes it when it ends, unless it has ``RUN_LABEL``: podman could lose its exit status then.
+        """
         spec = (await self.resolve(one_off.spec, one_off.unit)).spec
         labels = {key: value for key, value in spec.config.labels.items() if not key.startswith("com.docker.compose.")}
         config = replace(
             merge_configs(spec.config, one_off.changes),
             command=one_off.changes.command or (spec.config.command if one_off.changes.entrypoint is None else ()),
-            labels=labels,
+            labels={**labels, **one_off.changes.labels},
             ports=(),
             hostname=None,  # others would find it under the replica's name
             mac_address=None,
@@ -247,7 +259,7 @@ class Factory:
         )
         body = await self._build_body(replace(spec, config=config), await self._images.provide(spec), "")
         body |= dict.fromkeys(("AttachStdin", "AttachStdout", "AttachStderr", "StdinOnce"), True)
-        body["HostConfig"]["AutoRemove"] = True
+        body["HostConfig"]["AutoRemove"] = RUN_LABEL not in config.labels
         created = await self._create(f"{spec.name}-run-{os.urandom(6).hex()}", body, config.platform)
         try:
             await self.files.deliver(spec, may_go_back=True)

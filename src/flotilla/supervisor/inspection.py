@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from ..common.journal import UNIT_FIELD
 from ..common.network import ENGINE_NETWORK
 
 #: Labels of a container that has joined the network: the key of its lease, and its service.
@@ -19,8 +20,10 @@ LEASE_LABEL, SERVICE_LABEL = "flotilla.lease", "flotilla.network-service"
 UNIT_LABEL, NAME_LABEL, DIGEST_LABEL = "flotilla.unit", "flotilla.name", "flotilla.digest"
 #: The id of the container whose namespaces it shares.
 JOINS_LABEL = "flotilla.joins"
-#: By this field journalctl finds what a daemon has written for a unit.
-JOURNAL_FIELD = "OBJECT_SYSTEMD_UNIT"
+#: Marks a container of ``flotilla run``, which the supervisor removes when it has ended.
+RUN_LABEL = "flotilla.run"
+#: A replica's service. docker writes it to the journal as ``journal.SERVICE_FIELD``.
+REPLICA_SERVICE_LABEL = "flotilla.service"
 
 
 class Mounted(NamedTuple):
@@ -115,7 +118,7 @@ def _parse(known: Mapping[str, Any]) -> Inspection:
     return Inspection(
         id=known["Id"],
         name=known["Name"].lstrip("/"),
-        labels={key: value for key, value in labels if key.startswith(("flotilla", JOURNAL_FIELD))},
+        labels={key: value for key, value in labels if key.startswith(("flotilla", UNIT_FIELD))},
         pid=int(state.get("Pid") or 0) if is_alive else 0,
         is_paused=bool(state.get("Paused")),
         exit_code=int(state.get("ExitCode") or 0),

@@ -14,9 +14,10 @@ import time
 from contextlib import aclosing, suppress
 from pathlib import Path
 
+from ..common.journal import SERVICE_FIELD, UNIT_FIELD
 from .containers import is_alive
 from .engine import Engine, RefusalError
-from .inspection import JOURNAL_FIELD, NAME_LABEL, Inspection
+from .inspection import NAME_LABEL, REPLICA_SERVICE_LABEL, Inspection
 
 JOURNAL = "/run/systemd/journal/socket"
 #: Bytes after which a line is broken, as journald does.
@@ -24,7 +25,7 @@ LINE_MAX = 48 * 1024
 
 
 def needs_copy(container: Inspection) -> bool:
-    return JOURNAL_FIELD not in container.labels and container.log_driver != "none"
+    return UNIT_FIELD not in container.labels and container.log_driver != "none"
 
 
 class LogCopy:
@@ -32,7 +33,8 @@ class LogCopy:
 
     def __init__(self, engine: Engine, container: Inspection, position: Path) -> None:
         self._engine, self._container, self._position = engine, container, position
-        fields = {JOURNAL_FIELD: container.unit, "SYSLOG_IDENTIFIER": container.labels[NAME_LABEL], "PRIORITY": 6}
+        fields = {UNIT_FIELD: container.unit, "SYSLOG_IDENTIFIER": container.labels[NAME_LABEL], "PRIORITY": 6}
+        fields[SERVICE_FIELD] = container.labels.get(REPLICA_SERVICE_LABEL, "")
         self._head = "".join(f"{key}={value}\n" for key, value in fields.items()).encode() + b"MESSAGE="
 
     async def run(self) -> None:

@@ -13,6 +13,7 @@ import socket
 from dataclasses import replace
 from typing import Any
 
+from ..common.journal import UNIT_FIELD
 from ..common.layout import RUNTIME, installed
 from ..common.unit.name import expand, instance_of
 from ..fleetd.host.docker_api import is_podman
@@ -20,7 +21,7 @@ from ..spec.container import ContainerConfig, Mount, map_texts
 from ..spec.replica import SECRET_PREFIX, ReplicaSpec, reveal_secrets
 from . import files, host, volume_parts
 from .engine import Engine
-from .inspection import JOURNAL_FIELD
+from .inspection import REPLICA_SERVICE_LABEL
 
 DAEMON_SETTINGS, CLIENT_SETTINGS = "/etc/docker/daemon.json", "/root/.docker/config.json"
 # systemd makes it for a docker that was started without a limit on its lines. With one, a container that says much
@@ -98,8 +99,8 @@ def choose_logging(config: ContainerConfig, name: str, unit: str) -> ContainerCo
     driver = _read_settings(DAEMON_SETTINGS).get("log-driver") or "json-file"
     if driver not in ("json-file", "journald") or not os.path.lexists(UNLIMITED):
         return ContainerConfig()
-    options = {"tag": name, "labels": JOURNAL_FIELD}
-    return ContainerConfig(log_driver="journald", log_options=options, labels={JOURNAL_FIELD: unit})
+    options = {"tag": name, "labels": f"{UNIT_FIELD},{REPLICA_SERVICE_LABEL}"}
+    return ContainerConfig(log_driver="journald", log_options=options, labels={UNIT_FIELD: unit})
 
 
 def relabel(mount: Mount) -> Mount:

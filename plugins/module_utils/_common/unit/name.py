@@ -11,7 +11,11 @@ standard library only.
 
 from __future__ import annotations
 
+import re
+
 NAME_MAX = 256  # bytes, as systemd's UNIT_NAME_MAX
+#: An application's name, with which those of its units begin.
+APPLICATION_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 
 UNIT_TYPES = (
     "automount",

@@ -15,7 +15,7 @@ import re
 import sys
 import threading
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from datetime import datetime
 from typing import NamedTuple
 
@@ -66,18 +66,12 @@ class Choice(NamedTuple):
 
     name: str
     machine: str = ""
-    group: frozenset[str] = frozenset()
-    """Several units and templates, in place of ``name``."""
-    access_log: str = ""
-    """One that is read on all machines beside them."""
 
     @property
     def replicas(self) -> bool:
-        return bool(self.group) or is_template(self.name)
+        return is_template(self.name)
 
     def has(self, unit: str) -> bool:
-        if self.group:
-            return (template_of(unit) if is_instance(unit) else unit) in self.group and not is_template(unit)
         return is_instance(unit) and template_of(unit) == self.name if self.replicas else unit == self.name
 
 
@@ -102,7 +96,6 @@ def sources(session: Session, choice: Choice) -> set[Source]:
     }
     found = {Source(state.name, state.machine_id) for state in session.client.states_named(units.keys())}
     found |= {Source(unit.name, unit.machine_id) for unit in units.values() if unit.machine_id}
-    found |= {Source(choice.access_log, one.id) for one in session.client.machines()} if choice.access_log else set()
     return {source for source in found if choice.machine in ("", source.machine)}
 
 
@@ -151,8 +144,9 @@ class Merger:
         due = [line for line in self._waiting if line.due <= now]
         if not due:
             return ""
-        shown = sorted(line for line in self._waiting if line <= max(due))
-        self._waiting = [line for line in self._waiting if line > max(due)]
+        last = max(due)
+        shown = sorted(line for line in self._waiting if line <= last)
+        self._waiting = [line for line in self._waiting if line > last]
         return "".join(line.text for line in shown)
 
 
@@ -173,13 +167,6 @@ def journal(session: Session, arguments: list[str]) -> int:
     if follow:
         only_one(session, placed, "follow")
     return each_machine(session, placed, _command(session, placed.unit))
-
-
-def journals(session: Session, units: Collection[str], access_log: str = "") -> int:
-    """Print the journals of several units, and of all instances of the templates among them, in order of time."""
-    _complete_options(session.options)
-    choice = Choice("", group=frozenset(units), access_log=access_log)
-    return _Follower(session, choice).run() if session.options.on("follow") else _all_at_once(session, choice)
 
 
 def _complete_options(options: Options) -> None:
@@ -218,8 +205,6 @@ def _output(session: Session) -> str:
 
 
 def _label(session: Session, choice: Choice, source: Source) -> str:
-    if source.unit == choice.access_log:
-        return "proxy: "
     if choice.replicas:
         return f"{source.unit.removesuffix('.service')}: "
     return f"{source.unit}@{session.short_name(source.machine)}: "

@@ -128,6 +128,30 @@ def _add_up(parser: argparse.ArgumentParser) -> None:
     )
 
 
+def _add_index(parser: argparse.ArgumentParser, default: str = "one that runs") -> None:
+    parser.add_argument("--index", type=count, default=0, metavar="N", help=f"which replica ({default})")
+
+
+def _add_logs(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("-f", "--follow", action="store_true", help="go on printing what is added")
+    parser.add_argument(
+        "-n", "--tail", default="", metavar="N", help="lines of each service, or all (100; all with a time or pattern)"
+    )
+    parser.add_argument("--since", default="", metavar="TIME", help="such as 10m, today or 14:30")
+    parser.add_argument("--until", default="", metavar="TIME")
+    parser.add_argument("--grep", default="", metavar="PATTERN", help="only lines that match; (?i) ignores case")
+    parser.add_argument("-t", "--timestamps", action="store_true", help="begin each line with its time")
+    parser.add_argument("--no-log-prefix", action="store_true", help="leave the names of replicas out")
+    parser.add_argument("--no-color", action="store_true", help=argparse.SUPPRESS)
+
+
+def _add_cp(parser: argparse.ArgumentParser) -> None:
+    _add_index(parser, "into all, and out of one that runs")
+    parser.add_argument("-a", "--archive", action="store_true", help="keep the owners of files")
+    parser.add_argument("source", metavar="SOURCE", help="a path, SERVICE:PATH, or - for a tar archive")
+    parser.add_argument("destination", metavar="DESTINATION")
+
+
 def _add_command(parser: argparse.ArgumentParser) -> None:
     """Add what exec and run have in common."""
     parser.add_argument("-T", "--no-tty", "--no-TTY", action="store_true", help="give the command no terminal")
@@ -135,9 +159,7 @@ def _add_command(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-e", "--env", action="append", default=[], metavar="NAME=VALUE", help="set a variable")
     parser.add_argument("-u", "--user", default="", help="user in the container")
     parser.add_argument("-w", "--workdir", default="", help="folder in the container")
-    parser.add_argument(
-        "--index", type=count, default=0, metavar="N", help="which replica (the first that has a machine)"
-    )
+    _add_index(parser)
     parser.add_argument("service", metavar="SERVICE")
     parser.add_argument("command", nargs=argparse.REMAINDER, metavar="COMMAND")
 
@@ -217,7 +239,7 @@ def parser() -> Parser:
             epilog=f"example:\n  flotilla {example}",
             parents=[_make_common("f" if name == "logs" else "")],
         )
-        own.set_defaults(target=f"{module}:{name}_command")
+        own.set_defaults(target=f"{module}:{name.replace('-', '_')}_command")
         if services:
             own.add_argument("services", nargs="*", metavar="SERVICE", help="default: all")
         return own
@@ -275,15 +297,16 @@ def parser() -> Parser:
         "verify", "backups", "prove the standby copy and the newest backup by starting a clone of each", "verify backup"
     )
     verify.add_argument("copy", nargs="?", choices=("standby", "backup"), help="default: all that it has")
-    logs = verb("logs", "replicas", "print what services have written, in order of time", "logs -f --tail=20 web", True)
-    logs.add_argument("-f", "--follow", action="store_true", help="go on printing what is added")
-    logs.add_argument("-n", "--tail", default="100", metavar="N", help="lines of each replica, or all (100)")
-    logs.add_argument("--since", default="", metavar="TIME", help="such as 10m, today or 14:30")
-    logs.add_argument("--until", default="", metavar="TIME")
-    _add_command(verb("exec", "replicas", "run a command in a replica's container, over ssh", "exec db psql -U shop"))
-    run = verb(
-        "run", "replicas", "run a command in a new container of a service, over ssh", "run --rm web ./manage.py check"
+    _add_logs(verb("logs", "logs", "print what services have written on any machine", "logs -f --grep=ERROR web", True))
+    _add_command(verb("exec", "commands", "run a command in a replica's container", "exec db psql -U shop"))
+    _add_cp(
+        verb("cp", "container_copy", "copy files into the containers of a service, or out", "cp db:/tmp/dump.sql .")
     )
+    forward = verb("port-forward", "port_forward", "reach a replica's port from this computer", "port-forward db 5432")
+    _add_index(forward)
+    forward.add_argument("service", metavar="SERVICE")
+    forward.add_argument("ports", nargs="+", metavar="[LOCAL:]PORT", help="at 127.0.0.1; :PORT takes any free one")
+    run = verb("run", "commands", "run a command in a new container of a service", "run --rm web ./manage.py check")
     run.add_argument("--rm", action="store_true", help="accepted; the container is always removed")
     run.add_argument("--entrypoint", help="in place of the image's")
     _add_command(run)

@@ -9,9 +9,10 @@ import argparse
 import contextlib
 
 from ...client.errors import CtlError, UsageError
+from ...client.service_names import short_name
 from ...client.session import out
 from .arguments import parser
-from .context import Context, short_name
+from .context import Context
 
 _SCRIPT = """\
 _flotilla() {
@@ -19,7 +20,7 @@ _flotilla() {
     COMPREPLY=($("$1" completion bash -- "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null))
 }
 complete -o default -F _flotilla flotilla"""
-_TAKE_SERVICES = ("ps", "logs", "exec", "run", "restart", "stop", "start", "pull", "scale")
+_TAKE_SERVICES = ("ps", "logs", "exec", "run", "restart", "stop", "start", "pull", "scale", "port-forward")
 
 
 def _from_cluster(before: list[str], verb: str) -> list[str]:

@@ -14,17 +14,19 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from ...client.applications import Cluster
 from ...client.errors import CtlError, UsageError
 from ...client.flags import Flag, Options
 from ...client.session import Session
-from ...common.releases import APPLICATION_NAME, ClusterState
-from ...deploy.errors import RefusedError
+from ...common.unit.name import APPLICATION_NAME
+from ...compose.project_name import find_plain_name
 from ..fleetctl.commands import GLOBAL_FLAGS, NEUTRAL
 from ..fleetctl.main import complete_options
 from .arguments import CONNECTION_FLAGS
 
+# What only some commands need is imported where it is used: loading it all takes longer than "flotilla ps" does.
 if TYPE_CHECKING:
+    from ...client.applications import Cluster
+    from ...common.releases import ClusterState
     from ...compose.config import Config
     from ...deploy.sources import Sources
 
@@ -61,10 +63,15 @@ class Context:
                 options.put(flag.name, flag.read(given[flag.name], f"--{flag.name}"))
         complete_options(options, os.environ)
         self.session = Session(options)
-        self.cluster = Cluster(self.session)
         self.files: list[str] = [*given.get("files", ()), *given.get("more_files", ())]
         self.as_json = given.get("format") == "json"
         self._name: str = given.get("project_name", "")
+
+    @cached_property
+    def cluster(self) -> Cluster:
+        from ...client.applications import Cluster
+
+        return Cluster(self.session)
 
     @property
     def given_name(self) -> str:
@@ -99,13 +106,18 @@ class Context:
         with _in_background(meanwhile):
             return self.config
 
-    @property
-    def name(self) -> str:
-        """The name of the application: that of -p, or the one that docker compose gives to the files."""
+    def _ask_compose_for_name(self) -> str:
+        from ...deploy.errors import RefusedError
+
         try:
-            name = self._name or self.config.name
+            return self.config.name
         except RefusedError as error:
             raise CtlError(f"{'; '.join(error.errors)}; or name the application with -p, from 'flotilla ls'") from None
+
+    @cached_property
+    def name(self) -> str:
+        """The name of the application: that of -p, or the one that docker compose gives to the files."""
+        name = self._name or find_plain_name(self.files or ["."]) or self._ask_compose_for_name()
         if not APPLICATION_NAME.fullmatch(name):
             what = "--project-name" if self._name else "the name of the compose project"
             raise UsageError(f'{what} is "{name}": use up to 64 letters, digits, ".", "_" and "-"')
@@ -114,33 +126,15 @@ class Context:
     @cached_property
     def state(self) -> ClusterState:
         """What the cluster has of the application. Raises CtlError if it has nothing."""
-        state = self.cluster.state(self.name)
-        if not state.application.releases:
-            raise CtlError(
-                f"the cluster has no application {self.name}: deploy it with 'flotilla up', or see 'flotilla ls'"
-            )
-        return state
+        from ...client.service_names import require_application
+
+        return require_application(self.cluster.state(self.name))
 
     def services(self, words: Sequence[str]) -> list[str]:
         """Return the cluster's names of the services that these words mean; without words, of all. Raises CtlError."""
-        from ...spec.deployment import service_name
+        from ...client.service_names import choose_services
 
-        known = list(dict.fromkeys(unit.service for unit in self.state.own_units))
-        names = [
-            word if word in known and service_name(self.name, word) not in known else service_name(self.name, word)
-            for word in words
-        ]
-        for word, name in zip(words, names, strict=True):
-            if name not in known:
-                shown = ", ".join(short_name(self.name, one) for one in known) or "none"
-                hint = "one with profiles is deployed only with COMPOSE_PROFILES"
-                raise CtlError(f"{self.name} has no service {word}; its services are: {shown} ({hint})")
-        return names or known
-
-
-def short_name(application: str, service: str) -> str:
-    """Return a service's name as its compose file has it."""
-    return service.removeprefix(f"{application.lower()}-")
+        return choose_services(self.state, words)
 
 
 def confirm(context: Context, question: str) -> None:

@@ -12,6 +12,7 @@ from ipaddress import IPv4Network
 
 from ...client.applications import Cluster
 from ...client.errors import UsageError
+from ...client.service_names import short_name
 from ...client.session import err
 from ...common.connections import ANSWERED, FAILED, REFUSED, UNRESOLVED, Attempt, Result
 from ...common.machine_calls import ListPorts, ReportNetwork
@@ -22,7 +23,7 @@ from ...deploy.addresses import SAMPLE
 from ...deploy.follow import explain_unreached, find_unreached
 from ...deploy.reachability import connect
 from ..fleetctl.table import render, to_json
-from .context import Context, short_name
+from .context import Context
 
 
 @dataclass(frozen=True)

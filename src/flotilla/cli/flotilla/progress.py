@@ -9,12 +9,12 @@ import shutil
 import sys
 import time
 
+from ...client.service_names import short_name
 from ...client.session import err, tell
 from ...common.releases import DEPLOYING, MONITORING, REMOVE, ROLLING_BACK, Change, ReleaseStatus, ServiceProgress
 from ...deploy.apply import Options
 from ...deploy.follow import Observer
 from ...plan.release import ReleasePlan
-from .context import short_name
 
 QUIET_SECONDS = 10.0  # after which a log is told what a service waits for
 

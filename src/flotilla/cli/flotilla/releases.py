@@ -5,26 +5,22 @@
 
 from __future__ import annotations
 
-import shlex
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import asdict
-from functools import partial
 
 from ...client.errors import CtlError, UsageError
-from ...client.session import err, local_machine_id, out
-from ...client.ssh import Ssh, as_root
+from ...client.session import err, out
 from ...common.machine_calls import InspectImages, PullImages
 from ...common.machine_requests import MachineRequest
-from ...common.releases import MONITORING, ROLLED_BACK, Clone, ClusterMachine
+from ...common.releases import MONITORING, ROLLED_BACK, Clone
 from ...deploy import operations
 from ...deploy.application import Application
 from ...deploy.apply import Options, Outcome, apply
-from ...deploy.build import run_build
+from ...deploy.build import stream_build
 from ...deploy.follow import Observer
 from ...deploy.images import found_on, is_pinned
 from ...deploy.reachability import list_advice
-from ...spec.deployment import Build
 from ...spec.protection import parse_duration
 from ...spec.request import Policy
 from ..fleetctl.table import to_json
@@ -86,15 +82,6 @@ def _verdict(name: str, outcome: Outcome) -> str:
     return f"Release {status.number} of {name} is up."
 
 
-def _build(context: Context, build: Build, machine: ClusterMachine) -> None:
-    def command(words: Sequence[str]) -> list[str]:
-        if machine.id == local_machine_id():
-            return as_root(words)
-        return Ssh.from_options(context.session.options).command(machine.address, [shlex.join(as_root(words))])
-
-    run_build(build, command)
-
-
 def _read_clone(context: Context) -> Clone | None:
     given = context.arguments
     if given.clone is None:
@@ -122,7 +109,7 @@ def up_command(context: Context) -> int:
         pull=given.pull,
         rebuild=given.build,
         allow_downtime=given.allow_downtime,
-        builder=partial(_build, context),
+        builder=lambda build, machine: stream_build(context.session.client, build, machine),
         clone=_read_clone(context),
     )
     application = Application(context.sources, context.config)

@@ -1,115 +1,30 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The commands for running replicas: logs, exec, run, restart, stop and start. Most call fleetctl's code."""
+"""The commands restart, stop and start. They call fleetctl's code."""
 
 from __future__ import annotations
 
 import contextlib
 import io
-import json
-import os
-import shlex
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 
-from ...client.errors import CtlError, UsageError
-from ...client.session import local_machine_id, out
-from ...client.ssh import Ssh, as_root, call
-from ...common import codec
-from ...common.layout import USR
-from ...common.network import access_log
+from ...client.errors import CtlError
+from ...client.service_names import short_name
+from ...client.session import out
 from ...common.releases import StoredUnit
 from ...common.unit.file import runs_once
-from ...common.unit.name import instance_of, is_template, template_of
+from ...common.unit.name import is_template
 from ...common.unit.progress import Goal
-from ...deploy import operations
 from ...deploy.follow import await_network
 from ...plan.ordering import group_by_level
-from ...plan.render.replica import build_spec
 from ...spec import order
-from ...spec.container import ContainerConfig
 from ...spec.deployment import Deployment
-from ...spec.replica import OneOff
 from ...spec.service import Service
-from ..fleetctl import change, journal, remote, restart
+from ..fleetctl import change, restart
 from ..fleetctl.commands import COMMANDS
-from .context import Context, short_name
-
-
-def _units(context: Context, words: list[str]) -> list[StoredUnit]:
-    """Return the units of the services that these words name, without templates."""
-    services = context.services(words)
-    return [unit for unit in context.state.own_units if unit.service in services and not is_template(unit.name)]
-
-
-def _replicas(context: Context, words: list[str]) -> list[StoredUnit]:
-    return [unit for unit in _units(context, words) if unit.claims.container]
-
-
-def logs_command(context: Context) -> int:
-    given = context.arguments
-    if given.tail != "all" and not (given.tail.isascii() and given.tail.isdigit()):
-        raise UsageError(f"--tail is {given.tail!r}: give a number of lines, or all")
-    lines = journal.ALL_LINES if given.tail == "all" else min(int(given.tail), journal.ALL_LINES)
-    context.set_flags(COMMANDS["journal"].flags, follow=given.follow, lines=lines, since=given.since, until=given.until)
-    units = _replicas(context, given.services) or _units(context, given.services)
-    services = {unit.service for unit in units}
-    routes = (one for one in context.state.own_network.routes if one.service in services or not given.services)
-    access = access_log(context.name) if any(one.options.access_log for one in routes) else ""
-    return journal.journals(context.session, {template_of(unit.name) or unit.name for unit in units}, access)
-
-
-def _placed(context: Context) -> tuple[StoredUnit, str]:
-    """Return the replica that exec or run means, and the id of its machine."""
-    given = context.arguments
-    replicas = [
-        one
-        for one in _replicas(context, [given.service])
-        if not given.index or instance_of(one.name) == str(given.index)
-    ]
-    places = [(unit, replica) for unit in replicas for replica in unit.replicas]
-    if not places:
-        which = f"replica {given.index}" if given.index else "replica"
-        raise CtlError(f"service {given.service} has no {which} on a machine: see 'flotilla ps'")
-    unit, replica = min(places, key=lambda place: place[1].active != "active")
-    return unit, replica.machine
-
-
-def _command(context: Context) -> list[str]:
-    words: list[str] = context.arguments.command
-    return words[1:] if words[:1] == ["--"] else words
-
-
-def exec_command(context: Context) -> int:
-    given, (unit, machine) = context.arguments, _placed(context)
-    flags = {name: value for name in ("user", "workdir") if (value := getattr(given, name))}
-    context.set_flags(COMMANDS["exec"].flags, no_tty=given.no_tty, **flags)
-    for variable in given.env:
-        context.session.options.put("env", variable)
-    return remote.execute(context.session, [f"{unit.name}@{machine}", "--", *_command(context)])
-
-
-def run_command(context: Context) -> int:
-    """Run it on the machine of a replica, which has the service's volumes, files and names."""
-    given, (unit, machine) = context.arguments, _placed(context)
-    service = operations.described(context.state).service(unit.service)
-    if service is None:
-        raise CtlError(f"service {given.service} is not in the current release: run 'flotilla up' first")
-    terminal = os.isatty(0) and os.isatty(1) and not given.no_tty
-    changes = ContainerConfig(
-        command=_command(context),
-        entrypoint=None if given.entrypoint is None else [given.entrypoint] * bool(given.entrypoint),
-        environment=dict(one.split("=", 1) if "=" in one else (one, os.environ.get(one)) for one in given.env),
-        user=given.user or None,
-        working_dir=given.workdir or None,
-        tty=terminal,
-    )
-    words = as_root([USR.node, "run-once", json.dumps(codec.encode(OneOff(unit.name, build_spec(service), changes)))])
-    if machine == local_machine_id():
-        return call(words, keep_input=True)
-    ssh = Ssh.from_options(context.session.options)._replace(terminal=terminal)
-    return call(ssh.command(context.session.machine(machine).primary_ip, [shlex.join(words)]), keep_input=True)
+from .context import Context
 
 
 def _read_services(context: Context) -> Sequence[Service]:

@@ -10,13 +10,14 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 
+from ...client.service_names import short_name
 from ...client.session import out
 from ...common.releases import ReleaseStatus, Replica, StoredUnit
 from ...common.unit.name import is_template
 from ...common.unit.progress import FAILED, LOOPING, REFUSED, STARTING, UP, standing
 from ...common.volumes import time_text
 from ..fleetctl.table import render, to_json
-from .context import Context, short_name
+from .context import Context
 
 _STATES = {UP: "running", STARTING: "starting", LOOPING: "restarting", FAILED: "failed", REFUSED: "failed"}
 

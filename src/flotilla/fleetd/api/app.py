@@ -7,7 +7,7 @@ Where it differs from upstream on purpose is listed in ``tests/fleet/test_contra
 ``Unit.reason`` (why a wanted unit is not placed), ``namePrefix`` and ``withReason`` of ``/units``,
 ``GET /fleet/v1/events``, what a machine says of a unit (``/units/NAME/status``, ``journal``, ``restart``),
 ``/machines/ID/drain``, ``usage`` and ``volumes``, ``/rebalance``, ``/announcements``, ``/notices``, ``/files``,
-``/backups``, ``/inventory``, ``/operations``,
+``/backups``, ``/inventory``, ``/operations``, ``/streams``,
 ``/applications``, ``/images``, ``/machine-requests``, ``/volumes``, ``/volume-moves``,
 ``/version``, and roles over TCP. ``GET /records`` is for the page of ``fleetctl web``.
 """
@@ -40,9 +40,11 @@ from .applications import Applications
 from .connections import CONNECTION, Connections, Listener
 from .files import Files
 from .handlers import BODY_MAX, Handlers
+from .logs import Logs
 from .registry import Registry
 from .streams import Streams
 from .volumes import Volumes
+from .websockets import WebSockets
 
 log = logging.getLogger(__name__)
 audit = logging.getLogger("flotilla.audit")
@@ -146,6 +148,7 @@ async def _on_prepare(_request: web.Request, response: web.StreamResponse) -> No
 def _routes(
     units: Handlers, streams: Streams, files: Files, apps: Applications, volumes: Volumes
 ) -> dict[str, Handler]:
+    logs, sockets = Logs(units.registry, apps, streams.hub), WebSockets(units.registry, apps)
     return {
         "": _nothing,
         "/units": _resource("units", GET=units.list_units),
@@ -163,6 +166,7 @@ def _routes(
         "/applications": _resource("applications", GET=apps.list),
         "/applications/{name}": _resource("application", GET=apps.get_state),
         "/applications/{name}/files": _resource("files", PUT=apps.put_files),
+        "/applications/{name}/logs": _resource("logs", GET=logs.get),
         "/applications/{name}/plan": _resource("plan", POST=apps.post_plan),
         "/applications/{name}/releases": _resource("releases", GET=apps.get_history, POST=apps.post_release),
         "/applications/{name}/releases/{number}": _resource("release", GET=apps.get_release, PATCH=apps.patch_release),
@@ -177,6 +181,7 @@ def _routes(
         "/notices": _resource("notices", GET=units.list_notices),
         "/rebalance": _resource("rebalance", GET=units.rebalance, POST=units.rebalance),
         "/events": _resource("events", GET=streams.get_events),
+        "/streams": _resource("streams", GET=sockets.get),
         "/records": _resource("records", GET=streams.get_records),
         "/announcements": _resource("announcements", GET=streams.get_announcements, POST=streams.post_announcement),
         "/discovery": _resource(

@@ -21,7 +21,6 @@ from ...common.image_names import kept_name
 from ...common.machine_calls import RemoveVolume, decode_request
 from ...common.machine_requests import MachineReport, MachineReports, MachineRequest
 from ...common.releases import (
-    APPLICATION_NAME,
     DEPLOYING,
     FAILED,
     MONITORING,
@@ -30,7 +29,7 @@ from ...common.releases import (
     ApplicationList,
     certificates_group,
 )
-from ...common.unit.name import quote
+from ...common.unit.name import APPLICATION_NAME, quote
 from ...plan.errors import PlanError
 from ...spec.request import REQUEST_MAX, ReleaseRequest
 from ..cluster.files import File, FileError, FileStore, is_versioned
@@ -48,7 +47,8 @@ WAIT_SECONDS = 20.0  # for which a request for news is held
 MACHINES_AT_ONCE = 32
 
 
-def _name(request: web.Request) -> str:
+def read_name(request: web.Request) -> str:
+    """Return the name of the application in a request's path. Raises ApiError."""
     name = request.match_info["name"]
     CONNECTION.get().what = f"application={quote(name)}"
     if not APPLICATION_NAME.fullmatch(name):
@@ -103,7 +103,7 @@ class Applications:
 
     async def get_state(self, request: web.Request) -> web.Response:
         """Answer with an application and the cluster around it, without the options of other applications' units."""
-        state = await self.store.state(_name(request))
+        state = await self.store.state(read_name(request))
         units = (one if one.application == state.application.name else replace(one, options=()) for one in state.units)
         return record_answer(replace(state, units=tuple(units)))
 
@@ -118,11 +118,11 @@ class Applications:
             status = application.release(number)
             return status is None or status.state != query["state"]
 
-        return record_answer(await self.store.wait(_name(request), is_news, WAIT_SECONDS))
+        return record_answer(await self.store.wait(read_name(request), is_news, WAIT_SECONDS))
 
     async def put_files(self, request: web.Request) -> web.Response:
         """Store files of an application that are needed apart from a release: backup settings, and certificates."""
-        name, body = _name(request), await json_body(request)
+        name, body = read_name(request), await json_body(request)
         try:
             for one in body["files"]:
                 file = File(str(one["name"]), base64.b64decode(one["content"], validate=True), str(one["mode"]))
@@ -145,19 +145,19 @@ class Applications:
                 yield wanted
 
     async def post_plan(self, request: web.Request) -> web.Response:
-        name = _name(request)
+        name = read_name(request)
         async with self._receive(request) as wanted:
             return record_answer(await self._admission.plan(name, wanted))
 
     async def post_release(self, request: web.Request) -> web.Response:
-        name = _name(request)
+        name = read_name(request)
         async with self._receive(request) as wanted:
             history = await self._admission.release(name, wanted)
         CONNECTION.get().what += f" release={history.base[0]} author={quote(wanted.author)}"
         return record_answer(history)
 
     async def get_release(self, request: web.Request) -> web.Response:
-        name, number = _name(request), read_number(request.match_info["number"], "the release")
+        name, number = read_name(request), read_number(request.match_info["number"], "the release")
         if (release := await self.store.release(name, number)) is None:
             raise ApiError(
                 404, f"release {number} of {name} was rolled back or is no longer kept: see flotilla history"
@@ -166,7 +166,7 @@ class Applications:
 
     async def patch_release(self, request: web.Request) -> web.Response:
         """Note that a failure was ``seen``, or ``cancel`` a release that is active, for the reason given."""
-        name, number = _name(request), read_number(request.match_info["number"], "the release")
+        name, number = read_name(request), read_number(request.match_info["number"], "the release")
         body = await json_body(request)
         if not isinstance(body, dict) or not (body.get("seen") is True or isinstance(body.get("cancel"), str)):
             raise ApiError(400, 'give {"seen": true}, or {"cancel": REASON}')

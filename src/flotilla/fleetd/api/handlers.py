@@ -11,7 +11,6 @@ from dataclasses import asdict
 
 from aiohttp import hdrs, web
 
-from ...common.network import is_access_log
 from ...common.unit.file import unit_hash
 from ...common.unit.name import is_machine_id, quote
 from ..cluster.model import INACTIVE, LAUNCHED, LOADED, JobState, RecordError
@@ -27,6 +26,7 @@ from .streams import stream_text
 
 BODY_MAX = 1024 * 1024  # bytes
 BODY_TIMEOUT = 30.0  # seconds a client may take to send its body
+TEXT_MAX = 1024 * 1024  # characters of a journal beyond which it is passed on as it comes, without its exit status
 PUT_ATTEMPTS = 10  # reads and writes of a unit that others keep changing
 GO_CLIENT = "google-api-go-client/"  # how upstream's fleetctl and others made with its package name themselves
 
@@ -208,17 +208,16 @@ class Handlers:
             command(wanted)
         except RequestError as exc:
             raise ApiError(400, str(exc)) from None
-        if wanted.what == "journal" and is_access_log(wanted.unit):
-            machine = await self._present(request.query.get("machineID", ""))
-        else:
-            machine = await self._machine_of(request, wanted.unit)
+        machine = await self._machine_of(request, wanted.unit)
         CONNECTION.get().what += f" machine={quote(machine)}"
         if wanted.follow:
             return await stream_text(request, self.registry.execute(machine, wanted))
-        text, code = "", 0
-        async for answer in self.registry.execute(machine, wanted):
+        text, code, answers = "", 0, self.registry.execute(machine, wanted)
+        async for answer in answers:
             text += answer.text
             code = answer.code or 0
+            if len(text) > TEXT_MAX and request.query.get("format") != "json":
+                return await stream_text(request, answers, text)
         if request.query.get("format") == "json":
             return json_answer({"code": code, "text": text})
         return web.Response(text=text, headers={"X-Exit-Status": str(code), "X-Machine-ID": machine})

@@ -30,6 +30,9 @@ from ..cluster.model import (
 from ..cluster.remote_exec import Answer, Request, ask_machine, execute
 from ..engine.image import Image
 from ..engine.rebalance import Move, rebalance
+from ..streams.link import Link, MachineCall
+from ..streams.peers import Peers
+from ..streams.unit_journal import read_journal
 from ..volumes.store import VolumeStore
 
 PART = 500  # keys that are read together by who wants them all and keeps none
@@ -79,6 +82,7 @@ class Registry:
     def __init__(self, client: e.Etcd, keys: Keys) -> None:
         self.etcd = client
         self.keys = keys
+        self.peers: Peers | None = None
 
     async def unit_views(self) -> list[UnitView]:
         """All units, sorted by name."""
@@ -183,7 +187,15 @@ class Registry:
 
     def execute(self, machine: str, request: Request) -> AsyncIterator[Answer]:
         """Output of what a machine is asked to run, in pieces, the last with an exit status; may raise RequestError."""
+        if request.what == "journal":
+            return read_journal(self.open_stream, machine, request)
         return execute(self.etcd, self.keys, machine, request)
+
+    async def open_stream(self, machine: str, call: MachineCall) -> Link:
+        """Send a call straight to a machine, and return its stream. Raises OSError."""
+        if self.peers is None:
+            raise OSError("this fleetd opens no streams")
+        return await self.peers.open(machine, call)
 
     async def ask(self, machine: str, request: MachineRequest) -> MachineReport:
         """A machine's report on a request; that of one which does not answer says why."""

@@ -235,18 +235,37 @@ class Streams:
         return response
 
 
-async def stream_text(request: web.Request, answers: AsyncIterator[Answer]) -> web.StreamResponse:
-    """Pass on what a machine says until there is no more or the client is gone."""
-    response = _stream("text/plain; charset=utf-8")
+async def stream_text(request: web.Request, answers: AsyncIterator[Answer], text: str = "") -> web.StreamResponse:
+    """Pass on what a machine says until there is no more or the client is gone; ``text`` is what it has said so far."""
     async with aclosing(cast(AsyncGenerator[Answer, None], answers)):
         # The machine answers at once, if only with nothing: what is wrong can still be told as an error.
-        text = (await anext(answers, Answer(""))).text
-        await response.prepare(request)
-        async with aclosing(_while_connected(answers)) as more:
-            with suppress(ConnectionError, asyncio.TimeoutError, EtcdError):
-                await _send(response, text.encode())
-                async for answer in more:
-                    await _send(response, answer.text.encode())
+        text = text or (await anext(answers, Answer(""))).text
+
+        async def encode() -> AsyncGenerator[bytes, None]:
+            yield text.encode()
+            async for answer in answers:
+                yield answer.text.encode()
+
+        return await _pass_on(request, _stream("text/plain; charset=utf-8"), encode(), None)
+
+
+async def stream_lines(request: web.Request, lines: AsyncGenerator[bytes, None]) -> web.StreamResponse:
+    """Send lines of JSON until there are no more or the client is gone, and an empty one when it is quiet."""
+    return await _pass_on(request, _stream(), lines, b"\n")
+
+
+async def _pass_on(
+    request: web.Request, response: web.StreamResponse, parts: AsyncGenerator[bytes, None], when_quiet: bytes | None
+) -> web.StreamResponse:
+    """Send parts as fast as the client takes them: one that reads slowly holds up only what makes them."""
+    await response.prepare(request)
+    async with aclosing(parts), aclosing(_while_connected(parts, when_quiet)) as more:
+        try:
+            async for part in more:
+                if part:
+                    await response.write(part)
+        except (ConnectionError, EtcdError):
+            CONNECTION.get().abort()  # so that nobody takes what has come for the whole
     return response
 
 

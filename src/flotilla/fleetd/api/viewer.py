@@ -5,6 +5,7 @@
 
 What is not listed here is not shown, so a new resource or field is hidden until somebody adds it. List only names,
 states, times and figures. Commands, settings and whatever a program has printed may hold a password.
+The one exception is the logs of applications, which are what a viewer is for.
 """
 
 from __future__ import annotations
@@ -118,13 +119,14 @@ def _keep_of_records(lines: list[dict[str, Any]]) -> list[Any]:
     return [_record("kind machine name", record=_RECORDS[one["kind"]])(one) for one in lines if one["kind"] in _RECORDS]
 
 
-#: By the names that ``app.py`` gives to resources. None: the same for all roles, of names and our own words.
+#: By the names that ``app.py`` gives to resources. None: the same for all roles.
 RESOURCES: dict[str, Filter | None] = {
     "announcements": _record(announcements=_record("service unit machine address port")),
     "application": _APPLICATION,
     "applications": _record(applications=_record("name up units clone_of expires", latest=_RELEASE)),
     "discovery": None,
     "events": _record("kind name machine revision deleted"),
+    "logs": None,
     "machines": _record("nextPageToken", machines=_MACHINE),
     "metrics": None,
     "notices": _record(notices=_keep_of_notices),

@@ -16,8 +16,7 @@ from typing import TypeVar
 from aiohttp import web
 
 from ...common.protection import RESTORE, UPLOAD, VERIFY, VOLUME, OperationRequest
-from ...common.releases import APPLICATION_NAME
-from ...common.unit.name import quote
+from ...common.unit.name import APPLICATION_NAME, quote
 from ...common.volumes import BACKUP, STANDBY, MoveRequest, Volume, VolumeList
 from ...plan.render.files import name_backup_file
 from ..protection.requests import Requests

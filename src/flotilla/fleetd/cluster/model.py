@@ -150,6 +150,8 @@ class Machine:
     """The volumes that have become data here, as in :class:`~..common.unit.faults.Health`."""
     floating: tuple[str, ...] = ()
     """The floating addresses that it has."""
+    stream_certificate: str = ""
+    """By which other machines know it in streams: DER in base64."""
 
 
 class Failed(NamedTuple):
@@ -480,6 +482,7 @@ def decode_etcd_members(key: str, text: bytes | str) -> dict[str, bool]:
 def encode_machine(machine: Machine) -> str:
     always = ("boot_id", "cpus", "id", "ip", "memory", "metadata", "nonce", "protocol", "version")
     if_any = ["booted", "certificates_end", "name", "podman", "faults", "recovering", "warnings", "written", "floating"]
+    if_any.append("stream_certificate")
     return _dump({key: getattr(machine, key) for key in always}, **{key: getattr(machine, key) for key in if_any})
 
 
@@ -504,4 +507,5 @@ def decode_machine(key: str, machine_id: str, text: bytes | str) -> Machine:
         certificates_end=int(_number(key, record, "certificates_end")),
         podman=_text(key, record, "podman"),
         protocol=int(_number(key, record, "protocol")),
+        stream_certificate=_text(key, record, "stream_certificate"),
     )

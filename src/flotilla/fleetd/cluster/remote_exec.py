@@ -1,11 +1,13 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Running a few commands on another machine, by way of etcd: status, journal, restart, usage, volumes, machine.
+"""Running a few commands on another machine, by way of etcd: status, restart, usage, volumes, machine.
 
 Machines reach each other through etcd anyway, with mutual TLS and nothing more to open. The client writes
 ``ask/<machine>/<id>`` under a short lease; the machine answers in ``answer/<machine>/<id>/<number>`` under the same
 lease. When the client goes away, the lease ends, and with it request, answer, and whatever was still running for it.
+
+A journal is asked for with the same :class:`Request`, and comes as a stream: see ``fleetd/streams``.
 """
 
 from __future__ import annotations
@@ -14,7 +16,6 @@ import asyncio
 import codecs
 import json
 import logging
-import math
 import secrets
 import time
 from asyncio.subprocess import DEVNULL, PIPE, STDOUT
@@ -43,7 +44,6 @@ from ...common.machine_calls import (
     encode_request,
 )
 from ...common.machine_requests import MachineReport, MachineRequest
-from ...common.network import is_access_log
 from ...common.unit.name import UnitNameError, validate_unit_name
 from ...common.unit.quadlet import restart_command, service_of
 from ..host import docker_api, supervisor_client, usage
@@ -63,14 +63,9 @@ OUTPUTS = (
 )
 LEASE_SECONDS = 15
 CHUNK = 256 * 1024  # bytes of text in one answer; etcd takes requests of 1.5 MiB
-GATHER = 0.1
 FIRST_ANSWER_SECONDS = 10.0
-ANSWER_MOST = 4 * 2**20  # bytes of an answer after which it is cut; a followed journal has no end
-JOURNALS_BURST = 4 * ANSWER_MOST
-JOURNALS_RATE = 16 * 1024
-"""Bytes of journals that a machine puts into etcd at once, and then a second: so much for all who follow one, and again
-for all who ask for a part. They are deleted when they were read, but etcd keeps what was deleted for an hour, and when
-it is full nothing in the cluster can change any more."""
+#: Bytes of figures that a machine puts into etcd at once, and then a second: etcd keeps what was deleted for an hour.
+USAGE_BURST, USAGE_RATE = 16 * 2**20, 16 * 1024
 
 
 @dataclass(frozen=True)
@@ -99,6 +94,10 @@ class Answer:
 
     text: str
     code: int | None = None
+
+
+#: Has the machine with an id run a request, and gives the pieces of its answer.
+Execute = Callable[[str, Request], AsyncIterator[Answer]]
 
 
 class RequestError(ValueError):
@@ -150,37 +149,19 @@ def command(request: Request, service: str = "") -> list[str]:
         raise RequestError(f"journal output {request.output!r} is unknown; allowed are {', '.join(OUTPUTS)}")
     if not 0 <= request.lines <= 100_000:
         raise RequestError(f"the number of journal lines is {request.lines}; allowed are 0 to 100000")
-    which = f"--identifier={request.unit}" if is_access_log(request.unit) else f"--unit={service or request.unit}"
+    which = f"--unit={service or request.unit}"
     return build_journal_command(which, request.lines, request.output, request.since, request.until, request.follow)
 
 
 def read_request(record: Mapping[str, Any]) -> tuple[Request, int]:
     """A request and its lease out of what etcd holds."""
     try:
-        request = Request(
-            what=str(record["what"]),
-            unit=str(record["unit"]),
-            lines=int(record.get("lines", 10)),
-            output=str(record.get("output", "short")),
-            follow=record.get("follow") is True,
-            since=int(record.get("since", 0)),
-            until=int(record.get("until", 0)),
-            body=str(record.get("body", "")),
-        )
+        request = Request(str(record["what"]), str(record["unit"]), body=str(record.get("body", "")))
+        if request.what == "journal":
+            raise ValueError("journals do not pass through etcd")
         return request, int(record["lease"])
     except (KeyError, TypeError, ValueError) as exc:
         raise RequestError(f"not a request: {exc!r}") from None
-
-
-def cut(size: int, wait: float) -> str:
-    """Why an answer of ``size`` bytes so far ends here, if it does; ``wait``: until journals may be read again."""
-    if size >= ANSWER_MOST:
-        why = f"an answer has at most {ANSWER_MOST // 2**20} MiB: ask for fewer lines"
-    elif wait:
-        why = f"more of this machine's journals was read than etcd should carry: ask again in {math.ceil(wait)} s"
-    else:
-        return ""
-    return f"\n-- cut here, {why}, or go over ssh (fleetctl journal --ssh) --\n"
 
 
 async def _answer_in_fleetd(request: MachineRequest) -> MachineReport | None:
@@ -225,8 +206,7 @@ class Executor:
         self.machine_id = machine_id
         self.prefix = keys.request(machine_id)
         self._running: dict[str, asyncio.Task[None]] = {}
-        self._followed = RateLimit(JOURNALS_BURST, JOURNALS_RATE)
-        self._asked = RateLimit(JOURNALS_BURST, JOURNALS_RATE)
+        self._usage_limit = RateLimit(USAGE_BURST, USAGE_RATE)
 
     async def run(self) -> None:
         """Serve for ever; a broken watch drops nothing but requests whose client will not wait any longer."""
@@ -259,28 +239,19 @@ class Executor:
         except ValueError as exc:  # RequestError is one
             log.warning("request %s: %s", number, exc)
             return
-        is_long = request.what in ("journal", "usage")
-        waits = request.follow or request.what == "usage"
-        limit = self._followed if request.follow else self._asked
         # the client that gets no last piece reports that
         with suppress(e.EtcdError):
-            count = size = 0
-            if request.follow or request.what == "restart":
+            count = 0
+            if request.what == "restart":
                 # May take long: an empty piece tells at once that the machine is there.
                 await self._put(number, count, Answer(""), lease)
                 count = 1
             async with aclosing(self._answers(request)) as answers:
                 async for answer in answers:
-                    wait = limit.wait(time.monotonic()) if is_long else 0.0
-                    if waits:
-                        await asyncio.sleep(wait)
-                    elif answer.text and (text := cut(size, wait)):
-                        await self._put(number, count, Answer(text, 1), lease)
-                        break
-                    written = await self._put(number, count, answer, lease)
-                    if is_long:
-                        limit.take(written, time.monotonic())
-                    size += written
+                    if request.what == "usage":
+                        await asyncio.sleep(self._usage_limit.wait(time.monotonic()))
+                        self._usage_limit.take(len(answer.text), time.monotonic())
+                    await self._put(number, count, answer, lease)
                     count += 1
 
     def _answers(self, request: Request) -> AsyncGenerator[Answer, None]:
@@ -349,11 +320,10 @@ class Executor:
         except OSError as exc:
             yield Answer(f"{exc}\n", 2)
 
-    async def _put(self, number: str, count: int, answer: Answer, lease: int) -> int:
-        """Write a piece of an answer; its size."""
+    async def _put(self, number: str, count: int, answer: Answer, lease: int) -> None:
+        """Write a piece of an answer."""
         key, record = self.keys.answer(self.machine_id, number), json.dumps(asdict(answer), ensure_ascii=False)
         await self.etcd.txn([], [e.op_put(f"{key}{count:08d}", record, lease)])
-        return len(record.encode())
 
 
 async def run(request: Request, service: str = "", data: bytes = b"") -> AsyncGenerator[Answer, None]:
@@ -376,9 +346,6 @@ async def run(request: Request, service: str = "", data: bytes = b"") -> AsyncGe
     errors = asyncio.create_task(process.stderr.read()) if process.stderr else None
     try:
         while data := await process.stdout.read(CHUNK):
-            if request.follow:
-                # A burst of lines becomes one write, not one for each.
-                await asyncio.sleep(GATHER)
             yield Answer(decoder.decode(data))
         said, code = await errors if errors else b"", await process.wait()
         yield Answer(decoder.decode(said[-CHUNK:] if code else b"", final=True), code)
@@ -420,9 +387,7 @@ async def execute(client: e.Etcd, keys: Keys, machine_id: str, request: Request)
             await client.lease_revoke(lease.id)
 
 
-async def ask_machine(
-    run_there: Callable[[str, Request], AsyncIterator[Answer]], machine_id: str, wanted: MachineRequest
-) -> MachineReport:
+async def ask_machine(run_there: Execute, machine_id: str, wanted: MachineRequest) -> MachineReport:
     """Return a machine's report, without its id and name; that of one which does not answer says why."""
     request = Request("machine", "", body=json.dumps(encode_request(replace(wanted, machines=()))))
     try:

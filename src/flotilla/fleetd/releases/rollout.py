@@ -48,7 +48,7 @@ from ...common.unit.actions import (
 )
 from ...common.unit.claim import Claims
 from ..cluster.model import LAUNCHED, JobState, RecordError, Unit, encode_record, encode_unit
-from ..cluster.remote_exec import Request, ask_machine, execute
+from ..cluster.remote_exec import Execute, Request, ask_machine
 from ..engine.engine import Engine
 from ..runtime.tasks import cancel_and_wait
 from ..volumes.leader import Leader, WorkError
@@ -77,9 +77,10 @@ class SupersededError(Exception):
 class Rollouts:
     """Runs one :class:`Phase` for each application that has an active release."""
 
-    def __init__(self, engine: Engine, store: ReleaseStore) -> None:
+    def __init__(self, engine: Engine, store: ReleaseStore, execute: Execute) -> None:
         self._engine = engine
         self._store = store
+        self._execute = execute
 
     async def run(self) -> None:
         """Work until it is cancelled, which the engine does when it stops leading."""
@@ -104,20 +105,23 @@ class Rollouts:
                 await asyncio.wait([task])
                 del running[name]
             if active and name not in running:
-                phase = Phase(self._engine, self._store, applications[name], active)
+                phase = Phase(self._engine, self._store, self._execute, applications[name], active)
                 running[name] = phase, asyncio.create_task(phase.run())
 
 
 class Phase:
     """One state of one release: deploying, monitoring or rolling back. It ends by storing the next state."""
 
-    def __init__(self, engine: Engine, store: ReleaseStore, application: Application, status: ReleaseStatus) -> None:
+    def __init__(
+        self, engine: Engine, store: ReleaseStore, execute: Execute, application: Application, status: ReleaseStatus
+    ) -> None:
+        self._execute = execute
         self._engine = engine
         self._store = store
         self._application = application
         self._status = status
         self._name = application.name
-        self._leader = Leader(engine, store.etcd, partial(ask_machine, partial(execute, store.etcd, store.keys)))
+        self._leader = Leader(engine, store.etcd, partial(ask_machine, execute))
         self._reported_at = 0.0
         self._network: ApplicationNetwork | None = None
         """What this phase has stored last."""
@@ -263,7 +267,7 @@ class Phase:
         # the release is rolled back whether or not the machine answers
         with suppress(e.EtcdError, TimeoutError):
             async with asyncio.timeout(LOG_SECONDS):
-                async for answer in execute(self._store.etcd, self._store.keys, failure.machine, request):
+                async for answer in self._execute(failure.machine, request):
                     text += answer.text
         lines = ["".join(filter(str.isprintable, line[:LOG_LINE_MAX])) for line in text.splitlines()]
         return tuple(program_lines(failure.unit, [line for line in lines if line.strip()])[-JOURNAL_LINES:])
@@ -310,7 +314,7 @@ class Phase:
         before, request = self._engine.image.states.get((machine, name)), Request("restart", name)
         with suppress(e.EtcdError, TimeoutError):  # the wait that follows reports a replica that is still down
             async with asyncio.timeout(seconds):
-                answers = [one async for one in execute(self._store.etcd, self._store.keys, machine, request)]
+                answers = [one async for one in self._execute(machine, request)]
             if answers[-1].code:
                 why = " ".join("".join(one.text for one in answers).split())[:LOG_LINE_MAX]
                 return Failure(

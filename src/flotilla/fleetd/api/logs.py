@@ -1,0 +1,116 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""``GET /applications/NAME/logs``, whose answer ``client/logs.py`` describes."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from contextlib import aclosing, closing
+from dataclasses import replace
+
+from aiohttp import web
+
+from ...client.errors import CtlError
+from ...client.logs import PROXY, TAIL_MAX, LogQuery
+from ...client.service_names import choose_services, require_application, short_name
+from ...common.network import access_log
+from ...common.releases import ClusterState
+from ...common.unit.file import requirements
+from ...common.unit.name import is_template
+from ..streams.journal import LogSource, ReadLogs
+from ..streams.logs import Gatherer, Part
+from .answers import ApiError
+from .applications import Applications, read_name, read_number
+from .registry import Registry
+from .streams import EventHub, stream_lines
+
+#: Characters of a pattern.
+GREP_MAX = 1000
+#: The last microsecond that journalctl takes.
+_LATEST = 2**57
+
+
+def read_query(request: web.Request) -> LogQuery:
+    """Return what a request asks for. Raises ApiError."""
+    query = request.query
+    since, until = (min(read_number(query.get(key, "0"), key), _LATEST) for key in ("since", "until"))
+    tail = read_number(query["tail"], "tail") if "tail" in query else None
+    grep, follow = query.get("grep", ""), query.get("follow", "") in ("1", "true")
+    if (tail or 0) > TAIL_MAX:
+        raise ApiError(400, f"tail is {tail}: give at most {TAIL_MAX}, or none for all lines")
+    if len(grep) > GREP_MAX or "\0" in grep:
+        raise ApiError(400, f"the pattern of grep has {len(grep)} characters: give at most {GREP_MAX}, and no NUL")
+    if until and follow:
+        raise ApiError(400, "until and follow cannot be used together")
+    return LogQuery(query.getall("service", ()), since, until, tail, grep, follow)
+
+
+def list_sources(state: ClusterState, words: Sequence[str]) -> tuple[list[LogSource], set[str]]:
+    """Return the sources of the services that these words name, and the names of the global ones. Raises CtlError."""
+    application, services = state.application.name, choose_services(require_application(state), words)
+    own = [unit for unit in state.own_units if unit.service in services and not is_template(unit.name)]
+    # what obtains certificates or holds an address has to be asked for by name
+    units = [unit for unit in own if unit.claims.container or (words and unit.name.endswith(".service"))]
+    shown = [one for one in services if words or any(u.service == one and u.claims.container for u in state.own_units)]
+    sources = [
+        LogSource(short_name(application, one), one, tuple(unit.name for unit in units if unit.service == one))
+        for one in shown
+    ]
+    if any(one.options.access_log for one in state.own_network.routes if one.service in services or not words):
+        sources.append(LogSource(PROXY, identifier=access_log(application)))
+    return sources, {unit.service for unit in units if requirements(unit.name, unit.options).is_global}
+
+
+def _encode(part: Part) -> bytes:
+    record = {"problem": part} if isinstance(part, str) else {"lines": part}
+    return json.dumps(record, separators=(",", ":")).encode() + b"\n"
+
+
+class Logs:
+    """The handler."""
+
+    def __init__(self, registry: Registry, applications: Applications, hub: EventHub) -> None:
+        self._registry, self._applications, self._hub = registry, applications, hub
+
+    async def get(self, request: web.Request) -> web.StreamResponse:
+        query, state = read_query(request), await self._applications.store.state(read_name(request))
+        try:
+            sources, everywhere = list_sources(state, query.services)
+        except CtlError as error:
+            raise ApiError(404, str(error)) from None
+
+        def make_call(host: str) -> ReadLogs:
+            own = tuple(replace(one, replica=host) if one.service in everywhere else one for one in sources)
+            return ReadLogs(own, query.since, query.until, query.tail, query.grep, query.follow)
+
+        # without a match journalctl would print everything
+        machines = {one.id: state.machine_name(one.id) for one in state.machines} if sources else {}
+        with closing(Gatherer(make_call, self._registry.open_stream)) as gatherer:
+            return await stream_lines(request, self._gather(gatherer, machines, state.missing, query))
+
+    async def _gather(
+        self, gatherer: Gatherer, machines: Mapping[str, str], missing: Sequence[str], query: LogQuery
+    ) -> AsyncGenerator[bytes, None]:
+        async with aclosing(gatherer.read_past(machines, query.tail)) as parts:
+            async for part in parts:
+                yield _encode(part)
+        for name in missing:
+            yield _encode(f"the lines of {name} are missing: it is not present")
+        if not query.follow or gatherer.is_refused:
+            yield b'{"end":true}\n'
+            return
+        async with aclosing(self._watch_machines()) as watch, aclosing(gatherer.follow(watch)) as parts:
+            async for part in parts:
+                yield _encode(part)
+
+    async def _watch_machines(self) -> AsyncGenerator[dict[str, str], None]:
+        """Yield the names of the present machines by id, now and at each change, until the watch is lost."""
+        async with self._hub.listen() as events:
+            while True:
+                yield {one.id: one.name or one.id[:8] for one in await self._registry.machines()}
+                while (event := await events.get()) and event.kind != "machine":
+                    pass
+                if event is None:
+                    return

@@ -1,0 +1,124 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""``GET /streams``: finds the machine of a client's call, and passes the stream on. See ``client/stream_calls.py``."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import closing, suppress
+
+from aiohttp import WSMsgType, hdrs, web
+
+from ...client import stream_calls as calls
+from ...client.errors import CtlError
+from ...client.service_names import list_placed, require_application
+from ...common import codec, protocol
+from ...common.unit.name import APPLICATION_NAME, quote
+from ...etcd import EtcdError
+from ...plan.render.replica import build_spec
+from ...spec.deployment import Deployment
+from ..cluster.model import RecordError
+from ..streams.link import GoneError, MachineCall, finish, relay
+from .answers import ApiError
+from .applications import Applications
+from .bodies import check_volume
+from .connections import CONNECTION
+from .handlers import BODY_TIMEOUT
+from .registry import Registry
+
+audit = logging.getLogger("flotilla.audit")
+
+
+class _Client:
+    """A WebSocket as a ``Channel``."""
+
+    def __init__(self, socket: web.WebSocketResponse) -> None:
+        self._socket, self._gone = socket, CONNECTION.get().gone
+
+    async def send(self, kind: int, content: bytes = b"") -> None:
+        try:
+            if self._gone.is_set():
+                raise ConnectionResetError
+            await self._socket.send_bytes(bytes([kind]) + content)
+        except OSError:
+            raise GoneError from None
+
+    async def receive(self, seconds: float | None = None) -> tuple[int, bytes]:
+        with suppress(OSError):  # so is a timeout
+            async with asyncio.timeout(seconds):
+                message = await self._socket.receive()
+            if message.type is WSMsgType.BINARY and message.data:
+                return message.data[0], message.data[1:]
+        raise GoneError
+
+
+class WebSockets:
+    """The handler."""
+
+    def __init__(self, registry: Registry, applications: Applications) -> None:
+        self._registry, self._applications = registry, applications
+
+    async def get(self, request: web.Request) -> web.StreamResponse:
+        if hdrs.ORIGIN in request.headers:  # any site could use a certificate that the browser has
+            raise ApiError(403, "streams are not for browsers: send no Origin")
+        socket = web.WebSocketResponse(compress=False, max_msg_size=calls.MESSAGE_MAX, timeout=1)
+        if not socket.can_prepare(request).ok:
+            raise ApiError(400, "this is a WebSocket: ask for an upgrade")
+        with suppress(GoneError, ConnectionError):  # the client's doing
+            await socket.prepare(request)
+            await self._serve(_Client(socket), protocol.Version.parse(request.headers.get(protocol.HEADER, "")))
+        return socket
+
+    async def _serve(self, client: _Client, version: protocol.Version) -> None:
+        _kind, content = await client.receive(BODY_TIMEOUT)
+        try:
+            if problem := protocol.judge_client(version, protocol.OURS):
+                raise CtlError(problem)
+            wanted = calls.decode_message(calls.StreamRequest, content)
+            machine, name, call = await self._find(wanted, calls.decode_call(wanted.name, wanted.arguments))
+        except codec.UnknownKeyError as error:
+            return await finish(client, calls.End(error=protocol.explain_sent_key(error.key, version)))
+        except (ValueError, CtlError, ApiError, EtcdError, RecordError) as error:
+            return await finish(client, calls.End(error=str(error)))
+        # without its arguments, which may hold a password
+        who = CONNECTION.get().client.name
+        audit.info("STREAM %s unit=%s machine=%s by %s", call.name, quote(call.unit), machine, who)
+        try:
+            link = await self._registry.open_stream(machine, call)
+        except OSError as error:
+            return await finish(client, calls.End(error=f"{name} does not answer: {error}"))
+        with closing(link):
+            return await relay(client, link, name)
+
+    async def _find(self, wanted: calls.StreamRequest, call: calls.StreamCall) -> tuple[str, str, MachineCall]:
+        """Return the id and the name of a call's machine, and what that is sent."""
+        target = wanted.target
+        if isinstance(call, calls.ReplicaCall):
+            return await self._find_replica(wanted, needs_spec=isinstance(call, calls.Run))
+        if isinstance(call, (calls.ExportVolume, calls.ImportVolume)):
+            check_volume(target.machine, call.volume)
+        for one in await self._registry.machines():
+            if one.id == target.machine:
+                return one.id, one.name or one.id[:8], MachineCall(wanted.name, wanted.arguments)
+        raise CtlError(f"machine {quote(target.machine)} is not present: see 'flotilla status'")
+
+    async def _find_replica(self, wanted: calls.StreamRequest, needs_spec: bool) -> tuple[str, str, MachineCall]:
+        target, spec = wanted.target, ""
+        if not APPLICATION_NAME.fullmatch(target.application):
+            raise CtlError(f"{quote(target.application)} is not a name of an application: see 'flotilla ls'")
+        state = require_application(await self._applications.store.state(target.application))
+        places = [
+            one for one in list_placed(state, target.service, target.index) if target.machine in ("", one[1].machine)
+        ]
+        if not places:
+            raise CtlError(f"service {target.service} has no replica on {state.machine_name(target.machine)}")
+        unit, replica = places[0]
+        if needs_spec:
+            deployment = Deployment.from_json(state.release.description)
+            if not (service := deployment and deployment.service(unit.service)):
+                raise CtlError(f"service {target.service} is not in the current release: run 'flotilla up' first")
+            spec = build_spec(service).to_json()
+        call = MachineCall(wanted.name, wanted.arguments, unit.name, spec)
+        return replica.machine, state.machine_name(replica.machine), call
