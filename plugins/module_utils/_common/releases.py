@@ -129,6 +129,7 @@ class Release:
     :ivar undo_network: the same before it
     :ivar undoes_network: whether a rollback has to bring that back, even if ``undo`` has no unit
     :ivar seed: for the first release of a clone, the volumes to fill before any unit starts
+    :ivar secrets: for each service or other user of the cluster's secrets, the version of each that it has
     """
 
     RETIRED_KEYS = ("addresses",)
@@ -154,6 +155,7 @@ class Release:
     undo_network: ApplicationNetwork = NO_NETWORK
     undoes_network: bool = False
     seed: RestorePlan = field(default=RestorePlan())
+    secrets: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
 
     @property
     def removed_units(self) -> set[str]:
@@ -181,7 +183,7 @@ class ReleaseStatus:
     """One line of an application's history.
 
     :ivar token: chosen by the client, so that a submission that is sent twice makes one release
-    :ivar created: seconds since the epoch
+    :ivar created: seconds since the epoch, like ``ended``, which is when it got its present state
     :ivar rollback_to: the number of the release that a person has rolled back to with this one, or 0
     :ivar changes: empty if it only waits for units that were not up
     :ivar monitor: seconds for which it is watched once it is up
@@ -205,6 +207,7 @@ class ReleaseStatus:
     message: str = ""
     logs: tuple[str, ...] = ()
     seen: bool = False
+    ended: int = 0
 
     @property
     def has_failed(self) -> bool:

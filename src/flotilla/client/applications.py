@@ -25,6 +25,7 @@ from ..common.releases import (
 from ..common.unit.api import error_message
 from ..common.volumes import MovePlan, MoveRequest, VolumeList, VolumeStatus
 from .errors import CtlError, RejectedError, UnreachableError, VersionError
+from .secrets import SecretChange, SecretExport, SecretInfo, SecretList
 
 T = TypeVar("T")
 Json = dict[str, Any]
@@ -151,6 +152,19 @@ class Cluster:
 
     def store_files(self, application: str, files: Sequence[FileContent]) -> None:
         self._send(*_file_requests(application, files))
+
+    def list_secrets(self, application: str) -> Sequence[SecretInfo]:
+        return _decoded(SecretList, self._send(Request("GET", f"/applications/{application}/secrets"))[0]).secrets
+
+    def change_secrets(self, application: str, change: SecretChange) -> SecretList:
+        """Set and remove secrets. No service gets them before a release."""
+        patch = Request("PATCH", f"/applications/{application}/secrets", codec.encode(change), SLOW_SECONDS)
+        return _decoded(SecretList, self._send(patch)[0])
+
+    def export_secrets(self, application: str, passphrase: str) -> str:
+        """Return all secrets as a file of Ansible Vault."""
+        post = Request("POST", f"/applications/{application}/secret-export", codec.encode(SecretExport(passphrase)))
+        return _decoded(SecretExport, self._send(post)[0]).vault
 
     def label(self, labels: Mapping[str, Sequence[str]]) -> None:
         """Set these keys of metadata to "yes", by the ids of machines."""

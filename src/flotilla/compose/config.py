@@ -1,17 +1,20 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Reads a project's compose files. It imports little, as most commands need only the application's name from them."""
+"""Reads a project's compose files."""
 
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import re
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from types import MappingProxyType
 from typing import Any
 
+from ..client.secrets import find_placeholders, make_placeholder
 from . import keys, program
 from .install import ComposeError
 from .source import Source
@@ -29,6 +32,7 @@ class Config:
 
     :ivar unset: names of the variables that the files use, and that have no value
     :ivar warnings: docker compose's own
+    :ivar ignored: names of the secrets that also have a value on this computer, which is not used
     """
 
     model: Mapping[str, Any]
@@ -38,6 +42,7 @@ class Config:
     source: Source
     unset: Sequence[str]
     warnings: Sequence[str]
+    ignored: Sequence[str] = ()
 
     @property
     def name(self) -> str:
@@ -63,22 +68,65 @@ def _text_of(path: str) -> str:
     return ""
 
 
-def read_config(paths: Iterable[str], folder: str, name: str, variables: Mapping[str, str]) -> Config:
+@dataclass(frozen=True)
+class Selection:
+    """Which compose files are read, and with which variables.
+
+    :ivar paths: of files, or of folders with the usual ones; several are merged
+    :ivar folder: where relative paths begin
+    :ivar name: of the application; "" for the one that docker compose gives it
+    :ivar variables: for the files, beside those of the environment and of ``.env``
+    :ivar env_files: paths of files with variables, in place of ``.env``
+    """
+
+    paths: Sequence[str]
+    folder: str = "."
+    name: str = ""
+    variables: Mapping[str, str] = field(default_factory=dict)
+    env_files: Sequence[str] = ()
+
+    def _locate(self, path: str) -> str:
+        return os.path.abspath(os.path.join(self.folder, os.path.expanduser(path)))
+
+    def open(self, more_variables: Mapping[str, str] = MappingProxyType({})) -> tuple[Source, program.Compose]:
+        """Return the files as they are written, and docker compose for them. Raises ComposeError."""
+        files = [file for path in self.paths for file in program.files_of(self._locate(path), self.variables)]
+
+        def shown(path: str) -> str:
+            return min(os.path.relpath(path, self.folder), os.path.relpath(path), path, key=len)
+
+        variables, env_files = {**self.variables, **more_variables}, [*map(self._locate, self.env_files)]
+        source = Source({path: _text_of(path) for path in files}, _text_of, shown)
+        return source, program.Compose(files, self.name, variables, env_files)
+
+
+def read_name(selection: Selection) -> str:
+    """Return the name of the application, also while variables of its services are missing. Raises ComposeError."""
+    if selection.name:
+        return selection.name
+    source, compose = selection.open()
+    return compose.name_project(source.name)
+
+
+def _use_secrets(model: dict[str, Any], source: Source, secrets: Collection[str]) -> set[str]:
+    """Put secrets in place of the values that ``env_file`` has for their names, and return those names."""
+    replaced = set()
+    for name, service in model["services"].items():
+        variables, written = service.get("environment") or {}, source.list_variables(name)
+        for key in [key for key in variables if key in secrets and key not in written]:
+            if not find_placeholders(str(variables[key])):
+                variables[key] = make_placeholder(key)
+                replaced.add(key)
+    return replaced
+
+
+def read_config(selection: Selection, secrets: Collection[str] = ()) -> Config:
     """Have docker compose read files. Raises ComposeError, with a sentence in each of its arguments.
 
-    :param paths: of files, or of folders with the usual ones; several are merged
-    :param folder: where relative paths begin
-    :param name: of the application; "" for the one that docker compose gives it
-    :param variables: for the files, beside those of the environment and of ``.env``
+    :param secrets: the names of those that the cluster has, which count more than any variable
     """
-    whole = (os.path.abspath(os.path.join(folder, os.path.expanduser(path))) for path in paths)
-    files = [file for path in whole for file in program.files_of(path, variables)]
-
-    def shown(path: str) -> str:
-        return min(os.path.relpath(path, folder), os.path.relpath(path), path, key=len)
-
-    source = Source({path: _text_of(path) for path in files}, _text_of, shown)
-    compose = program.Compose(files, name, variables)
+    variables = [name for name in secrets if re.fullmatch(r"\w+", name)]
+    source, compose = selection.open({name: make_placeholder(name) for name in variables})
     try:
         model, said = compose.model(repr(source.contents()))
     except ComposeError as error:
@@ -87,6 +135,9 @@ def read_config(paths: Iterable[str], folder: str, name: str, variables: Mapping
     entries = [entry for key in ("configs", "secrets") for entry in (model.get(key) or {}).values()]
     needed = {entry["environment"] for entry in entries if entry.get("environment")}
     commands = {text for service in model["services"] for text in source.commands(service).values()}
+    ignored = _use_secrets(model, source, variables)
+    if used := find_placeholders(json.dumps(model)) | needed.intersection(variables):
+        ignored |= {name for name, value in selection.open()[1].variables(used, model["name"]).items() if value}
     values = compose.variables(needed, model["name"]) if needed else {}
     return Config(
         model,
@@ -96,4 +147,5 @@ def read_config(paths: Iterable[str], folder: str, name: str, variables: Mapping
         source,
         sorted({match[1] for text in said if (match := _UNSET.search(text))}),
         [text for text in said if _OBSOLETE not in text and not _UNSET.search(text)],
+        sorted(ignored),
     )

@@ -12,6 +12,7 @@ import typing as t
 from dataclasses import replace
 from functools import partial
 
+from ..client.secrets import find_placeholders
 from ..plan.render.files import is_line
 from ..spec.container import ContainerConfig, Port, map_texts, merge_configs
 from ..spec.proxy import PORTS_MAX
@@ -137,9 +138,13 @@ def _has_to_be_healthy(name: str, project: Project) -> bool:
 
 
 def _environment(service: Model) -> tuple[Description, Description]:
-    """Return the variables with several lines or a template, which become secret arguments, and all others."""
+    """Return the variables with several lines, a template or a secret, which become secret arguments, and all others."""
     variables = {key: str(value) for key, value in (service.get("environment") or {}).items() if value is not None}
-    multiline = {key: value for key, value in variables.items() if not is_line(value) or TEMPLATE.search(value)}
+    multiline = {
+        key: value
+        for key, value in variables.items()
+        if not is_line(value) or TEMPLATE.search(value) or find_placeholders(value)
+    }
     return multiline, {key: value for key, value in variables.items() if key not in multiline}
 
 

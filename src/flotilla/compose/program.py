@@ -15,6 +15,7 @@ import typing as t
 
 import yaml
 
+from ..client.secrets import find_placeholders, show_placeholders
 from .branches import Use, list_uses
 from .install import ComposeError, find_compose, find_newer_compose
 from .project_name import NAMES, list_usual_files
@@ -27,8 +28,8 @@ _UNUSED = "flotilla-unused-variable"
 _HINTS = {
     "invalid jsonType time.Time": "put the date in quotes",
     "can't set distinct values": "set either all limits or none under deploy.resources.limits",
-    "depends on undefined service": "if that service has a profile, add the profile to COMPOSE_PROFILES",
-    "is missing a value": "set the variable in the environment or in .env",
+    "depends on undefined service": "if that service has a profile, give it with --profile or COMPOSE_PROFILES",
+    "is missing a value": "set the variable in the environment or in .env, or with 'flotilla secret set'",
     "dependency cycle detected": "remove one of these from depends_on or links",
     "additional propert": "correct or remove the key; keys that start with x- are ignored",
 }
@@ -66,9 +67,13 @@ class Compose:
     :param files: absolute paths, later ones adding to the first, in whose folder relative paths begin
     :param name: of the deployment, "" for what docker compose makes of the files
     :param variables: environment variables beside those of this process
+    :param env_files: absolute paths of files with variables, in place of ``.env``
     """
 
-    def __init__(self, files: t.Sequence[str], name: str, variables: t.Mapping[str, str]) -> None:
+    def __init__(
+        self, files: t.Sequence[str], name: str, variables: t.Mapping[str, str], env_files: t.Sequence[str] = ()
+    ) -> None:
+        self._env_files = env_files
         self.folder = os.path.dirname(files[0])
         self._files = files
         if not os.path.isdir(self.folder):
@@ -76,6 +81,7 @@ class Compose:
         self._program = find_compose()
         self._words = [
             *(f"--file={path}" for path in files),
+            *(f"--env-file={path}" for path in env_files),
             *([f"--project-name={name}"] if name else []),
         ]
         # podman's "compose" says in colour that it calls this one; no shell is there to set PWD
@@ -104,6 +110,8 @@ class Compose:
             place = _no_yaml(self._files) if re.search(r"(^|\s)(yaml: |go-yaml load error)", reason) else ""
             reason = f"{place} ({reason})" if place else reason
             hint = next((hint for words, hint in _HINTS.items() if words.lower() in reason.lower()), "correct the file")
+            hint = "a secret cannot stand there, so use a variable that is none" if find_placeholders(reason) else hint
+            reason = show_placeholders(reason)
             raise ComposeError(f"docker compose rejects the file: {reason}: {hint}")
         warnings = [str(json.loads(match[1])) if match[1][0] == '"' else match[1] for match in logged]
         return _single(json.loads(process.stdout)), warnings
@@ -151,8 +159,14 @@ class Compose:
     def variables(self, names: t.Iterable[str], project: str) -> dict[str, str]:
         """Return the values of those of these variables that the environment or .env has. Raises ComposeError."""
         # docker compose 2.26 has no "config --environment"
-        values = self._environment_of(sorted(names), project)
+        values = self._environment_of(sorted(names), project, *(f"--env-file={path}" for path in self._env_files))
         return {name: value for name, value in values.items() if value is not None}
+
+    def name_project(self, written: str) -> str:
+        """Return the name of the project whose files have this ``name``, or "", whatever else they hold."""
+        text = json.dumps({**({"name": written} if written else {}), "services": {"a": {"image": "a"}}})
+        words = ["--file=-", f"--project-directory={self.folder}", *(f"--env-file={path}" for path in self._env_files)]
+        return str(self._config(words, text)[0]["name"])
 
     def filled(self, texts: t.Iterable[str], project: str, env_files: t.Iterable[str]) -> dict[str, str]:
         """Map each of these texts that has variables to the text with their values filled in.
@@ -161,7 +175,8 @@ class Compose:
         """
         asked = {f"T{number}": text for number, text in enumerate(texts) if "$" in text}
         more = [path for path in env_files if os.path.isfile(path)]
-        more += [path for path in [os.path.join(self.folder, ".env")] if more and os.path.isfile(path)]
+        usual = [path for path in [os.path.join(self.folder, ".env")] if more and os.path.isfile(path)]
+        more += self._env_files or usual
         try:
             values = self._environment_of(asked, project, *(f"--env-file={path}" for path in more)) if asked else {}
         except ComposeError:  # it has taken the files themselves, and only a warning depends on this

@@ -15,6 +15,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
+from ..client.secrets import SECRET_NAME, make_placeholder
 from ..common.volumes import covers
 from ..plan.data import word_of
 from ..spec.container import Mount
@@ -171,8 +172,12 @@ class ProjectPaths:
                 self._report.refuse(f"{kind}.{name}", f"{source} does not exist: create it, or correct the path")
             return tree
         text = definition.get("content") or ""
+        if definition.get("external"):
+            if not SECRET_NAME.fullmatch(secret := str(definition.get("name") or name)):
+                self._report.refuse(f"{kind}.{name}", f'"{secret}" cannot be the name of a secret: begin with a letter')
+            text = make_placeholder(secret)
         if (variable := definition.get("environment")) and (text := self._project.variables.get(variable)) is None:
-            hint = "set it in the environment or in .env"
+            hint = "set it in the environment or in .env, or with 'flotilla secret set'"
             self._report.refuse(f"{kind}.{name}", f"variable {variable} has no value: {hint}")
         content = encode_content(str(text or "").encode("utf-8", "surrogateescape"))
         return Tree([NEW_FOLDER, Entry("content", FILE, 0o444, content=content)], "content")

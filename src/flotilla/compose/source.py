@@ -74,6 +74,7 @@ class Source:
     :param texts: by their paths; later ones count more
     :param text_of: gives the text of another file, "" when it cannot be had
     :param shown: gives the name under which messages tell of a file
+    :ivar name: of the project as it is written, or ""
     :ivar env_files: those from which included files may have variables
     """
 
@@ -89,6 +90,8 @@ class Source:
         self.env_files: list[str] = []
         for path, text in texts.items():
             self._add(path, _read(text), os.path.dirname(self._first), ())
+        names = (inner(content, ["name"]) for path, content in reversed(self._files) if path in texts)
+        self.name = str(next(filter(None, names), ""))
 
     def _add(self, path: str, content: t.Any, folder: str, above: tuple[str, ...]) -> None:
         """Note a file behind what it brings in, whose paths begin in the folder."""
@@ -139,6 +142,10 @@ class Source:
         """Return a service's command and entrypoint by their keys, if they are written as one text."""
         written = {key: value for key in _COMMANDS for value in self.values("services", name, key)}
         return {key: value for key, value in written.items() if isinstance(value, str)}
+
+    def list_variables(self, name: str) -> set[str]:
+        """Return the names of the variables to which a service's ``environment`` gives a value."""
+        return {key for layer in self.values("services", name, "environment") for key in _pairs(layer)}
 
     def entries(self, name: str, key: str) -> list[t.Any]:
         """Return the items that all files have in one list of a service."""

@@ -11,8 +11,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from ..client.applications import Cluster
+from ..client.secrets import show_placeholders
 from ..common.machine_requests import Image, MachineReport
 from ..common.releases import ClusterState
+from ..common.unit.name import APPLICATION_NAME
 from ..compose.config import Config
 from ..compose.project import ComposeProject
 from ..plan.data import with_image_volumes
@@ -22,10 +25,17 @@ from ..spec import keys
 from ..spec.deployment import Deployment, read_descriptions
 from ..spec.protection import SETTINGS
 from ..spec.proxy import Proxy
+from ..spec.secret_uses import find_misplaced
 from ..spec.service import Service
 from .checkout import commit_of
 from .errors import RefusedError
 from .sources import Sources
+
+
+def list_secret_names(cluster: Cluster, application: str, clone_of: str = "") -> list[str]:
+    """Return the names of an application's secrets, and of those of the one that it is to be a clone of."""
+    names = (name for name in (application, clone_of) if APPLICATION_NAME.fullmatch(name))  # others are refused later
+    return sorted({one.name for name in names for one in cluster.list_secrets(name)})
 
 
 class Application:
@@ -40,6 +50,13 @@ class Application:
         self.name = self._project.config.name if self._project else sources.name
         if errors := name_errors(self.name):
             raise RefusedError(errors)
+
+    @classmethod
+    def read(cls, sources: Sources, cluster: Cluster, clone_of: str = "") -> Application:
+        """Read sources with the secrets that the cluster has for them. Raises CtlError."""
+        if not sources.compose:
+            return cls(sources)
+        return cls(sources, sources.read_compose(list_secret_names(cluster, sources.read_name(), clone_of)))
 
     def commit(self) -> str:
         """Return the git commit that the sources are from, or ""."""
@@ -61,10 +78,16 @@ class Application:
         given = ((name, one) for name, one in self._sources.settings.items() if one)
         settings: dict[str, Any] = {name: keys.read(SETTINGS[name], one, errors, f"{name}.") for name, one in given}
         deployment = replace(deployment, **settings)
-        if errors := errors or validate(deployment, time.time()):
+        if errors := errors or find_misplaced(deployment) or validate(deployment, time.time()):
             raise RefusedError(errors)
         deployment, of_images = with_image_volumes(deployment, images)
         return deployment, [*warnings, *of_images]
+
+    def explain_ignored(self) -> list[str]:
+        """Return a warning if secrets of the cluster are used in place of values that the user has."""
+        names = ", ".join(self._project.config.ignored) if self._project else ""
+        hint = "remove the local value, or change the secret with 'flotilla secret set'"
+        return [f"the cluster's secret is used for {names}, and the local value is not: {hint}"] if names else []
 
     def check_against(self, state: ClusterState, images: Mapping[str, Image], reports: Sequence[MachineReport]) -> None:
         """Raise RefusedError, with the keys of the compose files, for what the machines' reports speak against."""
@@ -88,14 +111,14 @@ class Application:
             self._sources.variables_hint or f"in the environment or in {os.path.join(project.config.folder, '.env')}"
         )
         errors = [
-            f"variable {name} has no value: set it {places}; write ${{{name}:-}} if it may be empty, and $$ for a"
-            " dollar sign"
+            f"variable {name} has no value: set it {places}, or with 'flotilla secret set {name}'; write ${{{name}:-}}"
+            " if it may be empty, and $$ for a dollar sign"
             for name in project.config.unset
         ]
         if errors := errors + imported.errors:
             raise RefusedError(errors)
         if not (imported.services or others.services or others.proxies):
-            hint = "add one, set COMPOSE_PROFILES if all have profiles, or remove the application with 'flotilla down'"
+            hint = "add one, give --profile or COMPOSE_PROFILES if all have profiles, or remove the application with 'flotilla down'"
             raise RefusedError([f"the files of {self.name} have no service: {hint}"])
         # x-flotilla may hold anything
         services = read_descriptions(Service, imported.services, errors)
@@ -113,4 +136,4 @@ class Application:
             imported.trees,
             **imported.settings,
         )
-        return deployment, [*imported.warnings, *project.config.warnings]
+        return deployment, [*map(show_placeholders, (*imported.warnings, *project.config.warnings))]

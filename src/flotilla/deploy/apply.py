@@ -16,6 +16,7 @@ from dataclasses import dataclass, field, replace
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError
+from ..client.service_names import service_name, short_name
 from ..common import releases
 from ..common.data_calls import ListBackups
 from ..common.machine_calls import ListOutdatedUnits
@@ -25,6 +26,7 @@ from ..common.releases import DEPLOYING, Clone, ClusterState, ImagePin, ReleaseS
 from ..common.volumes import time_text
 from ..plan import network
 from ..plan.data import own_data, share_metadata
+from ..plan.partial import add_dependencies
 from ..plan.release import ReleasePlan, list_served_certificates
 from ..plan.render import files
 from ..spec.deployment import Deployment
@@ -50,6 +52,8 @@ class Options:
     :ivar builder: None if builds are switched off
     :ivar rebuild: whether to build images even if they are published, or their sources are unchanged
     :ivar clone: what the application is to be a clone of
+    :ivar only: the services to deploy, as the user calls them; none for all
+    :ivar with_dependencies: whether those that they depend on are deployed too
     :ivar check: returns more errors of a plan
     """
 
@@ -64,6 +68,8 @@ class Options:
     builder: Builder | None = None
     rebuild: bool = False
     clone: Clone | None = None
+    only: Sequence[str] = ()
+    with_dependencies: bool = True
     check: Callable[[ReleasePlan], Iterable[str]] = lambda _plan: ()
 
     def make_request(self, state: ClusterState) -> ReleaseRequest:
@@ -117,6 +123,22 @@ def apply(application: Application, cluster: Cluster, options: Options, observer
     return _Run(application, cluster, options, observer).run()
 
 
+def choose_named(deployment: Deployment, words: Sequence[str], with_dependencies: bool = False) -> list[str]:
+    """Return the cluster's names of a deployment's services that these words mean. Raises RefusedError."""
+    names = {word: word if deployment.service(word) else service_name(deployment.name, word) for word in words}
+    known = ", ".join(short_name(deployment.name, one.name) for one in deployment.services)
+    if unknown := [word for word, name in names.items() if not deployment.service(name)]:
+        raise RefusedError(f"the files have no service {word}; their services are: {known}" for word in unknown)
+    return add_dependencies(names.values(), deployment.services) if with_dependencies else list(names.values())
+
+
+def narrow(deployment: Deployment, only: Sequence[str]) -> Deployment:
+    """Return a deployment with these services and their builds alone, to supply their images; without names, as it is."""
+    services = [one for one in deployment.services if one.name in only or not only]
+    builds = [one for one in deployment.builds if any(service.image == one.image for service in services)]
+    return replace(deployment, services=services, builds=builds)
+
+
 class _Run:
     """One deployment. If nothing has changed, it reads the cluster and asks for a plan, and that is all."""
 
@@ -124,6 +146,8 @@ class _Run:
         self._application, self._cluster, self._options, self._observer = application, cluster, options, observer
         self._name = application.name
         self._draft, _warnings = application.deployment(ClusterState(releases.Application(self._name)), {})
+        self._only = choose_named(self._draft, options.only, options.with_dependencies)
+        self._draft = narrow(self._draft, self._only)
         self._reads_environment = any(service.environment_files for service in self._draft.services)
         inspect = make_inspection(self._draft)
         request = MachineRequest.of(inspect, *([ListOutdatedUnits()] if self._reads_environment else []))
@@ -150,6 +174,8 @@ class _Run:
             return self._join(holder, plan)
         if plan.changes and not self._options.dry_run:
             plan = replace(plan, warnings=(*plan.warnings, *self._images.keep(plan.release.images)))
+        for warning in self._application.explain_ignored():  # also if nothing changes
+            self._observer.warn(warning)
         self._observer.planned(plan)
         self._note_exited(plan)
         replaced = list_served_certificates(self._state).intersection(plan.new_files)
@@ -171,10 +197,12 @@ class _Run:
 
     def _plan(self, pins: dict[str, ImagePin], described: dict[str, Image]) -> tuple[Deploy, ReleasePlan]:
         """Return what to ask of the cluster, and its plan for that. Raises RefusedError."""
+        staying = {one.reference: Image("", ports=one.ports, volumes=one.volumes) for one in self._state.release.images}
+        described = {**staying, **described} if self._only else described
         deployment, warnings = self._application.deployment(self._state, described)
         # builds have paths and arguments that only this computer needs
         deploy = Deploy(replace(deployment, builds=()), tuple(pins.values()), self._options.probe_image)
-        deploy = replace(deploy, clone=self._options.clone)
+        deploy = replace(deploy, clone=self._options.clone, only=tuple(self._only))
         plan = fetch_plan(self._cluster, self._name, replace(self._request, deploy=deploy))
         if plan.reports:
             self._application.check_against(self._state, described, plan.reports)
@@ -215,6 +243,7 @@ class _Run:
     def _release(self, deploy: Deploy, plan: ReleasePlan, has_new_files: bool) -> ReleaseStatus | None:
         """Ask for the release and follow it, unless nothing changes and all units are up."""
         state, latest, takeover = self._state, self._state.application.latest, plan.takeover
+        has_new_files = has_new_files or plan.release.secrets != state.release.secrets
         if not plan.changes and not has_new_files and all(unit.up or unit.unplaced for unit in state.own_units):
             if latest and latest.has_failed and not latest.seen:
                 self._cluster.acknowledge(self._name, latest.number)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ..client.errors import CtlError
+from ..client.secrets import show_placeholders
 from ..common.releases import FAILED, ReleaseStatus
 
 
@@ -15,7 +16,7 @@ class RefusedError(CtlError):
     """The preflight has found ``errors``, a sentence each, and the running release is untouched."""
 
     def __init__(self, errors: Iterable[str]) -> None:
-        self.errors = list(dict.fromkeys(errors))
+        self.errors = list(dict.fromkeys(map(show_placeholders, errors)))
         super().__init__("\n- ".join(["Nothing was changed. Preflight failed:", *self.errors]))
 
 

@@ -45,6 +45,14 @@ class Observer:
     def note(self, text: str) -> None:
         """Something is begun that may take long, such as a pull."""
 
+    def warn(self, text: str) -> None:
+        """Something may not be as the user thinks."""
+        self.note(f"warning: {text}")
+
+    def confirm(self, questions: Sequence[str]) -> None:
+        """Return if a person agrees to what these sentences say. Raises CtlError."""
+        raise RefusedError([*questions, "Agree to that with --yes, or with force: true in a playbook"])
+
     def planned(self, plan: ReleasePlan) -> None:
         """The preflight has passed, and these changes are about to be made."""
 

@@ -96,6 +96,8 @@ def deploy_compose(cluster: Cluster, variables: Mapping[str, object], folder: Pa
         author=f"git job on {socket.gethostname()}",
         commit=commit,
     )
-    verdicts = apply(Application(sources), cluster, options, _Journal()).try_addresses(cluster, dry_run=False)
+    verdicts = apply(Application.read(sources, cluster), cluster, options, _Journal()).try_addresses(
+        cluster, dry_run=False
+    )
     for line in (*(one.message for one in verdicts), *(f"warning: {text}" for text in list_advice(verdicts))):
         tell(line)

@@ -83,6 +83,13 @@ class ImageSupply:
         pins |= {build.image: self._pin_built(build, reports) for build in due}
         return pins, {name: Image("", ports=pin.ports, volumes=pin.volumes) for name, pin in pins.items()}
 
+    def build_all(self) -> None:
+        """Build all images of the deployment, for a later one to find. Raises CtlError."""
+        if errors := [error for build in self._draft.builds for error in build.errors]:
+            raise RefusedError(errors)
+        for build in self._draft.builds:
+            self._build(build)
+
     def _inspect(self, names: Sequence[str]) -> list[MachineReport]:
         request = MachineRequest.of(InspectImages(tuple(names)), machines=self._answering)
         return self._cluster.ask(request) if names and self._answering else []

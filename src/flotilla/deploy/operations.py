@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Releases that need no description of the application: rollback, scale, and removal."""
+"""Releases that need no description of the application: rollback, scale, new secrets, and removal."""
 
 from __future__ import annotations
 
@@ -9,11 +9,13 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from ..client.applications import Cluster
+from ..client.errors import CtlError, RejectedError
+from ..client.secrets import SecretChange, SecretList
 from ..common.machine_calls import ListResources
 from ..common.machine_requests import MachineRequest
 from ..common.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState
 from ..plan.release import ReleasePlan
-from ..plan.rollback import find_migration_errors
+from ..plan.rollback import warn_of_migrations
 from ..spec.deployment import Deployment
 from ..spec.request import ReleaseRequest, RollBack
 from .apply import Options, Outcome
@@ -39,8 +41,12 @@ def _carry_out(
     if plan.refusals:
         raise RefusedError(plan.refusals)
     observer.planned(plan)
+    if plan.questions and request.roll_back and not options.dry_run:
+        observer.confirm(plan.questions)
+        request = replace(request, roll_back=RollBack(plan.rollback_to, is_confirmed=True))
     has_work = (
         plan.changes
+        or (request.apply_secrets and plan.release.secrets != state.release.secrets)
         or (plan.release.removes and state.application.releases)
         or not all(one.up for one in state.own_units)
     )
@@ -63,6 +69,31 @@ def scale(
     return _carry_out(cluster, state, replace(options.make_request(state), scale=counts), options, observer)
 
 
+def change_secrets(
+    cluster: Cluster, application: str, change: SecretChange, options: Options, observer: Observer
+) -> tuple[SecretList, Outcome | None]:
+    """Set or remove secrets, and make a release if services use them. Raises CtlError.
+
+    Returns the secrets, and the outcome of that release if one was due.
+    """
+    state = cluster.state(application)
+    check_unlocked(state.application)
+    try:
+        after = cluster.change_secrets(application, replace(change, author=local_author(), dry_run=options.dry_run))
+    except RejectedError as error:
+        raise RefusedError([str(error)]) from None
+    named = {*change.values, *change.generate}
+    if options.dry_run or not any(one.is_outdated and one.name in named for one in after.secrets):
+        return after, None
+    try:
+        return after, _carry_out(
+            cluster, state, replace(options.make_request(state), apply_secrets=True), options, observer
+        )
+    except (RefusedError, ReleaseFailedError) as error:
+        kept = "The new value is stored, and the next deployment uses it; services run with the earlier one."
+        raise CtlError(f"{'; '.join(error.errors) if isinstance(error, RefusedError) else error}\n{kept}") from None
+
+
 def described(state: ClusterState) -> Deployment:
     """Return the description in an application's current release. Raises RefusedError if it has none."""
     if deployment := Deployment.from_json(state.release.description):
@@ -71,18 +102,15 @@ def described(state: ClusterState) -> Deployment:
     raise RefusedError([f"{state.application.name} has no services on the cluster: {hint}"])
 
 
-def roll_back(
-    cluster: Cluster, state: ClusterState, number: int, force: bool, options: Options, observer: Observer
-) -> Outcome:
+def roll_back(cluster: Cluster, state: ClusterState, number: int, options: Options, observer: Observer) -> Outcome:
     """Return to an earlier release with a new one, or cancel the release that is being deployed. Raises CtlError.
 
     :param number: of the release to return to; 0 for the one before
-    :param force: whether to do so although a migration has run since
     """
     holder = state.application.lock_holder
     if holder and holder.state == DEPLOYING and not number and not options.dry_run:
-        if not force and (errors := find_migration_errors(state, holder.number - 1)):
-            raise RefusedError(errors)
+        if questions := warn_of_migrations(state, holder.number - 1):
+            observer.confirm(questions)
         history = cluster.cancel(
             state.application.name, holder.number, f"{options.author or local_author()} has cancelled it"
         )
@@ -93,7 +121,7 @@ def roll_back(
             raise ReleaseFailedError(state.application.name, status)
         await_network(cluster, state.application.name)
         return Outcome(state, ReleasePlan(), status)
-    request = replace(options.make_request(state), roll_back=RollBack(number, force))
+    request = replace(options.make_request(state), roll_back=RollBack(number))
     outcome = _carry_out(cluster, state, request, options, observer)
     deployment = Deployment.from_json(outcome.plan.release.description)
     if deployment and any(one.standby for one in deployment.services) and not options.dry_run:

@@ -5,11 +5,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import os
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from ..compose.config import Config, read_config
+from ..compose.config import Config, Selection, read_config, read_name
 from ..compose.install import ComposeError
+from ..compose.project_name import find_plain_name
 from .errors import RefusedError
 
 
@@ -24,6 +26,7 @@ class Sources:
     :ivar proxies: dictionaries with the keys of :class:`~.spec.proxy.Proxy`
     :ivar variables_hint: where the user can set a variable that is missing; "" for the environment and ``.env``
     :ivar settings: ``backup`` and ``verify``, each as a dictionary; they replace those of the compose files
+    :ivar env_files: paths of files with variables, in place of ``.env``
     """
 
     name: str = ""
@@ -34,11 +37,33 @@ class Sources:
     proxies: Sequence[object] = ()
     variables_hint: str = ""
     settings: Mapping[str, object] = field(default_factory=dict)
+    env_files: Sequence[str] = ()
 
-    def read_compose(self) -> Config:
-        """Have docker compose read the compose files, of which there must be one. Raises RefusedError."""
+    @property
+    def selection(self) -> Selection:
         variables = {key: str(value) for key, value in self.variables.items()}
+        return Selection(self.compose, self.folder, self.name, variables, self.env_files)
+
+    def read_name(self) -> str:
+        """Return the name of the application. Raises RefusedError."""
+        is_plain = self.compose and not (
+            self.name or self.env_files or any(key.startswith("COMPOSE_") for key in self.variables)
+        )
+        if is_plain and (
+            name := find_plain_name([os.path.join(self.folder, os.path.expanduser(one)) for one in self.compose])
+        ):
+            return name
         try:
-            return read_config(self.compose, self.folder, self.name, variables)
+            return read_name(self.selection) if self.compose else self.name
+        except ComposeError as error:
+            raise RefusedError(error.args) from None
+
+    def read_compose(self, secrets: Collection[str] = ()) -> Config:
+        """Have docker compose read the compose files, of which there must be one. Raises RefusedError.
+
+        :param secrets: the names of those that the cluster has for the application
+        """
+        try:
+            return read_config(self.selection, secrets)
         except ComposeError as error:
             raise RefusedError(error.args) from None

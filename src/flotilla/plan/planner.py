@@ -18,14 +18,14 @@ from ..common.protection import RestorePlan
 from ..common.releases import ClusterState, Release
 from ..common.unit.file import check_options, check_requirements
 from ..common.unit.name import validate_unit_name
-from ..spec import keys
+from ..spec import keys, secret_uses
 from ..spec.deployment import Deployment
 from ..spec.proxy import Proxy
 from ..spec.request import Deploy, Policy, ReleaseRequest, RollBack
 from ..spec.service import Service
 from . import clones, network, ownership, preflight, rollback, takeover
 from .errors import PlanError
-from .release import Known, ReleasePlan, plan_release, plan_removal, plan_rollback, plan_scale
+from .release import Known, ReleasePlan, plan_release, plan_removal, plan_rollback, plan_scale, plan_secrets
 from .validation import IMAGE, MOST_REPLICAS, validate
 
 #: The fields of a service that a client sends, beside the keys of ``service_list``.
@@ -51,7 +51,8 @@ def _find_deploy_errors(application: str, deploy: Deploy, now: float) -> list[st
     names = [deploy.probe_image, *(pin.pinned for pin in deploy.images)]
     errors += [f"{name!r} is not the name of an image" for name in names if name and not IMAGE.fullmatch(name)]
     errors += clones.find_errors(application, deploy.clone) if deploy.clone else ()
-    return errors or validate(deployment, now)
+    errors += [f"{deployment.name} has no service {name}" for name in deploy.only if not deployment.service(name)]
+    return errors or secret_uses.find_misplaced(deployment) or validate(deployment, now)
 
 
 def validate_request(application: str, request: ReleaseRequest, now: float) -> list[str]:
@@ -60,8 +61,8 @@ def validate_request(application: str, request: ReleaseRequest, now: float) -> l
     :param now: seconds since the epoch, at which certificates must be valid
     """
     errors = [] if request.token else ["token is empty: give a text that no other request has"]
-    if sum(map(bool, (request.deploy, request.roll_back, request.scale, request.remove))) != 1:
-        errors.append("give exactly one of deploy, roll_back, scale and remove")
+    if sum(map(bool, (request.deploy, request.roll_back, request.scale, request.remove, request.apply_secrets))) != 1:
+        errors.append("give exactly one of deploy, roll_back, scale, apply_secrets and remove")
     errors += [
         f"{name} is {text[:40]!r}: give one line of at most {_TEXT_MAX} characters"
         for name, text in (("token", request.token), ("author", request.author), ("commit", request.commit))
@@ -118,17 +119,26 @@ def _plan_deploy(deploy: Deploy, known: Known, policy: Policy) -> ReleasePlan:
 
 def _plan_roll_back(wanted: RollBack, known: Known) -> ReleasePlan:
     number = rollback.choose_target(known.state, wanted.number).number
-    if not wanted.force and (errors := rollback.find_migration_errors(known.state, number)):
-        raise PlanError(*errors)
     if number not in known.kept:
         raise PlanError(f"release {number} is no longer kept: choose another from 'flotilla history'")
-    return replace(plan_rollback(known.kept[number], known.state), rollback_to=number)
+    questions = (*rollback.warn_of_migrations(known.state, number), *rollback.warn_of_secrets(known.old_secrets))
+    variables = ", ".join(name for name in known.old_variables if name not in known.old_secrets)
+    return replace(
+        plan_rollback(known.kept[number], known.state),
+        rollback_to=number,
+        questions=() if wanted.is_confirmed else questions,
+        warnings=(f"the variables {variables} get the values of release {number}",) if variables else (),
+    )
+
+
+def _read_description(state: ClusterState) -> Deployment:
+    if deployment := Deployment.from_json(state.release.description):
+        return deployment
+    raise PlanError(f"{state.application.name} has no services on the cluster: deploy it first")
 
 
 def _plan_scale(counts: Mapping[str, int], state: ClusterState) -> ReleasePlan:
-    deployment = Deployment.from_json(state.release.description)
-    if deployment is None:
-        raise PlanError(f"{state.application.name} has no services on the cluster: deploy it first")
+    deployment = _read_description(state)
     proxies = {one.name for one in deployment.proxies}
     if errors := [
         f"{name} is a proxy, which has no replicas" if name in proxies else f"{deployment.name} has no service {name}"
@@ -163,6 +173,8 @@ def plan_request(request: ReleaseRequest, known: Known) -> ReleasePlan:
             plan = _plan_deploy(request.deploy, known, request.policy)
         elif request.roll_back:
             plan = _plan_roll_back(request.roll_back, known)
+        elif request.apply_secrets:
+            plan = plan_secrets(_read_description(known.state), known, request.policy)
         else:
             plan = _plan_scale(request.scale, known.state)
     except PlanError as error:

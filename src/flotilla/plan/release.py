@@ -9,9 +9,12 @@ It does no I/O and reads no clock; the same input gives the same plan.
 from __future__ import annotations
 
 import dataclasses
+import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from typing import TypeVar
 
+from ..common import codec
 from ..common.image_names import is_kept_name
 from ..common.machine_requests import MachineReport
 from ..common.network import DRAIN_SECONDS, ApplicationNetwork, Route
@@ -31,9 +34,10 @@ from ..common.releases import (
 )
 from ..common.unit.file import requirements, runs_once
 from ..common.unit.name import expand
-from ..common.unit.records import BUILT
+from ..common.unit.records import BUILT, FILES
 from ..common.volumes import Volume
-from ..spec.container import ContainerConfig, list_changes
+from ..spec import secret_uses
+from ..spec.container import ContainerConfig, list_changes, map_texts
 from ..spec.deployment import Deployment
 from ..spec.request import Policy
 from ..spec.service import Service
@@ -46,6 +50,8 @@ from .render import files, replica, units
 from .takeover import Takeover
 from .validation import find_container_name_errors
 from .volumes import VolumePlanner
+
+T = TypeVar("T")
 
 # Fields of a service whose change is told by another word, or not at all.
 _SHOWN_AS = {
@@ -79,6 +85,11 @@ class Known:
     :ivar source: for the first release of a clone, the description of its source
     :ivar copy: and all that the copy has from which it starts, each volume under its own name and machine
     :ivar is_copy_local: whether that is a backup which only the machine of the data can read
+    :ivar secrets: as in a release, for the users of secrets that the request has
+    :ivar renamed: for ``apply_secrets``, by user, the new name of each file that changes, by its name without version
+    :ivar old_secrets: for a rollback, the names of the secrets that get earlier values
+    :ivar old_variables: and those of the variables that do
+    :ivar staying: the services that are not among ``Deploy.only``, as the current release has them
     """
 
     state: ClusterState
@@ -90,6 +101,11 @@ class Known:
     source: Deployment | None = None
     copy: RestorePlan = field(default_factory=RestorePlan)
     is_copy_local: bool = False
+    secrets: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    renamed: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    old_secrets: Sequence[str] = ()
+    old_variables: Sequence[str] = ()
+    staying: Sequence[Service] = ()
 
 
 @dataclass(frozen=True)
@@ -103,6 +119,7 @@ class ReleasePlan:
     :ivar versions: as in :class:`Known`, like ``new_files`` and ``reports``
     :ivar takeover: what the client has to do before it asks for the release
     :ivar clone: what the application is a clone of from then on
+    :ivar questions: what a person has to agree to before it is stored, a sentence each
     """
 
     release: Release = field(default_factory=Release)
@@ -119,6 +136,7 @@ class ReleasePlan:
     reports: tuple[MachineReport, ...] = ()
     takeover: Takeover | None = None
     clone: Clone | None = None
+    questions: tuple[str, ...] = ()
 
     @property
     def refusals(self) -> list[str]:
@@ -271,11 +289,38 @@ def _with_certificates(release: Release, deployment: Deployment, state: ClusterS
     )
 
 
+def _choose_monitor(policy: Policy, changed: Iterable[Service]) -> int:
+    """Return the seconds for which a release of these services is watched."""
+    return max((policy.monitor if one.monitor is None else one.monitor for one in changed), default=0)
+
+
 def _choose_timeout(asked: int, services: Sequence[Service]) -> int:
     """Return the seconds in which a replica has to come up: more than asked if a service's start or drain needs it."""
     slow = (one for one in services if one.start_timeout or (one.health and one.health.start_period))
     longer = max([0, *(one.drain_timeout - DRAIN_SECONDS for one in services)])
     return max([asked, *map(replica.start_timeout, slow)]) + longer
+
+
+def _with_staying(base: Release, staying: Sequence[Service], state: ClusterState) -> Release:
+    """Return a release with the units, images, files and secrets that these services have now."""
+    names, now = {one.name for one in staying}, state.release
+    stored = {unit.name: unit for unit in state.own_units if unit.service in names}
+    paths = json.dumps([codec.encode(one) for one in staying])
+    pins = [
+        pin
+        for pin in now.images
+        if any((one.image, one.pinned_image) == (pin.reference, pin.pinned) for one in staying)
+    ]
+    labels = (image_label(state.application.name, pin.pinned) for pin in pins if is_kept_name(pin.pinned))
+    return replace(
+        base,
+        units=(*map(_keep, stored.values()), *(unit for unit in base.units if unit.service not in names)),
+        # of two pins of one name, the later one counts for the next deployment
+        images=(*(pin for pin in pins if pin not in base.images), *base.images),
+        files=(*base.files, *(one for one in now.files if one in paths or files.user_of_template(one) in names)),
+        labels=tuple(dict.fromkeys((*base.labels, *labels))),
+        secrets={**{user: versions for user, versions in now.secrets.items() if user in names}, **base.secrets},
+    )
 
 
 def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Known, policy: Policy) -> ReleasePlan:
@@ -284,25 +329,30 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
     deployment = project_files.mark_unwritten(deployment, state, known.reports or ())
     services = network.with_affinities(deployment, state)
     resolved = units.resolve(replace(deployment, services=ports.keep_apart(services)), known.versions)
+    staying = {one.name: one for one in known.staying}
     resolved = replace(
-        resolved, services=[_with_image(service, pins, deployment.name) for service in resolved.services]
+        resolved,
+        services=[staying.get(one.name) or _with_image(one, pins, deployment.name) for one in resolved.services],
     )
     specs = _build_spec_files(resolved.services, deployment.name)
+    templates = [name for name in known.versions if files.user_of_template(name)]
+    names = (*(file.name for file in (*files.files_of(deployment), *specs)), *templates)
+    images = {one.image for one in services if one.name not in staying}.intersection(pins)
     base = Release(
         units=tuple(units.units_of(resolved)),
         network=network.network_of(resolved, state),
         description=resolved.to_json(),
-        images=tuple(pins[image] for image in sorted({one.image for one in services}.intersection(pins))),
-        files=tuple(known.versions.get(file.name, file.name) for file in (*files.files_of(deployment), *specs)),
+        images=tuple(pins[image] for image in sorted(images)),
+        files=tuple(known.versions.get(name, name) for name in names),
         labels=tuple(image_label(deployment.name, pin.pinned) for pin in pins.values() if is_kept_name(pin.pinned)),
         volumes=tuple(sorted(_own_volumes(deployment))),
         timeout=_choose_timeout(policy.timeout, services),
+        secrets=known.secrets,
     )
+    base = _with_staying(base, known.staying, state) if staying else base
     plan = plan_units(base, state, policy.rollback)
     changed = {change.service for change in plan.changes}
-    monitor = max(
-        (policy.monitor if one.monitor is None else one.monitor for one in services if one.name in changed), default=0
-    )
+    monitor = _choose_monitor(policy, [one for one in services if one.name in changed])
     unresolved, warnings = network.unresolved_backends(deployment, state)
     unreachable, unknown = network.unreachable_uses(deployment, state)
     warnings += [*unknown, *network.out_of_sight(resolved, state), *network.limits(resolved, state)]
@@ -403,6 +453,40 @@ def plan_scale(counts: Mapping[str, int], deployment: Deployment, state: Cluster
     base = replace(state.release, units=tuple(wanted), description=deployment.to_json(), volumes=volumes, monitor=0)
     plan = plan_units(base, state, rollback=True)
     return replace(plan, errors=tuple(errors), specs=_build_spec_files(scaled, deployment.name))
+
+
+def plan_secrets(deployment: Deployment, known: Known, policy: Policy) -> ReleasePlan:
+    """Plan the current release, whose description is ``deployment``, with the files of ``known.renamed``."""
+    state, stored = known.state, {unit.name: unit for unit in known.state.own_units}
+
+    def rename(part: T, user: str) -> T:
+        paths = {f"{FILES}/{name}": f"{FILES}/{new}" for name, new in known.renamed.get(user, {}).items()}
+        return map_texts(part, lambda text: paths.get(text.partition("@")[0], text))
+
+    deployment = replace(
+        deployment,
+        services=[rename(one, one.name) for one in deployment.services],
+        proxies=rename(deployment.proxies, secret_uses.PROXY),
+        backup_file=rename(deployment.backup_file, secret_uses.BACKUP),
+    )
+    specs, description = _build_spec_files(deployment.services, deployment.name), deployment.to_json()
+    new = (name for names in known.renamed.values() for name in names.values())
+    # certificates have no versions, and no description names them or the templates
+    had = (one for one in state.release.files if "@" not in one or one in description or files.user_of_template(one))
+    base = replace(
+        state.release,
+        # what was stopped stays so
+        units=tuple(
+            replace(one, state=stored[one.name].state) for one in units.units_of(deployment) if one.name in stored
+        ),
+        description=description,
+        files=tuple(dict.fromkeys((*had, *new, *(one.name for one in specs)))),
+        secrets=known.secrets,
+    )
+    plan = plan_units(base, state, policy.rollback)
+    changed = [one for one in deployment.services if one.name in {change.service for change in plan.changes}]
+    release = replace(plan.release, monitor=_choose_monitor(policy, changed))
+    return replace(plan, release=release, specs=specs, new_files=known.new_files)
 
 
 def settled_services(state: ClusterState) -> set[str]:

@@ -5,6 +5,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from ..client.service_names import short_name
 from ..common.releases import DEPLOYED, MONITORING, ROLLED_BACK, ClusterState, ReleaseStatus
 from .errors import PlanError
 
@@ -31,12 +34,16 @@ def choose_target(state: ClusterState, number: int) -> ReleaseStatus:
     return earlier[-1]
 
 
-def find_migration_errors(state: ClusterState, number: int) -> list[str]:
-    """Return an error if a release after this one has migrated data; also one that was rolled back has."""
-    hint = "restore the data first, or give --force if the older version works with them"
+def warn_of_migrations(state: ClusterState, number: int) -> list[str]:
+    """Return a sentence if a release after this one has migrated data; also one that was rolled back has."""
+    later = [one for one in state.application.releases if one.number > number and one.migrations]
+    names = sorted({short_name(state.application.name, name) for one in later for name in one.migrations})
     return [
-        f"release {one.number} has run the migration {', '.join(one.migrations)}, which a rollback does not undo:"
-        f" {hint}"
-        for one in state.application.releases
-        if one.number > number and one.migrations
-    ][-1:]
+        f"The migration {', '.join(names)} has run in release {', '.join(str(one.number) for one in later)}, and a"
+        " rollback does not undo it: the older version has to work with the data as they are now."
+    ] * bool(later)
+
+
+def warn_of_secrets(names: Sequence[str]) -> list[str]:
+    """Return a sentence if a release has earlier values of these secrets."""
+    return [f"The secrets {', '.join(names)} get their earlier values, until the next deployment."] * bool(names)

@@ -41,6 +41,7 @@ class Deploy:
     :ivar images: what the name of each image stands for
     :ivar probe_image: an image with ``nc`` that machines have, to test their firewalls with
     :ivar taken_over_on: the id of the machine on which the client has carried out the plan's takeover, or ""
+    :ivar only: the services to deploy, beside which all others stay as they are; none for all
     :ivar clone: what the application is a clone of; one that is a clone stays so without this
     """
 
@@ -49,27 +50,29 @@ class Deploy:
     probe_image: str = ""
     taken_over_on: str = ""
     clone: Clone | None = None
+    only: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
 class RollBack:
     """Return to the release with this number, or for 0 to the one before.
 
-    :ivar force: whether to do so although a migration has run since
+    :ivar is_confirmed: whether the user has agreed to the plan's ``questions``
     """
 
     number: int = 0
-    force: bool = False
+    is_confirmed: bool = False
 
 
 @codec.exact
 @dataclass(frozen=True)
 class ReleaseRequest:
-    """One of ``deploy``, ``roll_back``, ``scale`` and ``remove``, for the application that the path names.
+    """One of ``deploy``, ``roll_back``, ``scale``, ``apply_secrets`` and ``remove``, for the application that the path names.
 
     :ivar base: the application's :attr:`~..common.releases.Application.base` as the client has seen it
     :ivar token: chosen by the client, so that a request that is sent twice makes one release
     :ivar scale: numbers of replicas, by the names of services
+    :ivar apply_secrets: whether to give the current release's services the present values of their secrets
     """
 
     base: tuple[int, ...]
@@ -81,3 +84,4 @@ class ReleaseRequest:
     roll_back: RollBack | None = None
     scale: Mapping[str, int] = field(default_factory=dict)
     remove: bool = False
+    apply_secrets: bool = False

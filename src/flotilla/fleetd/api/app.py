@@ -42,6 +42,7 @@ from .files import Files
 from .handlers import BODY_MAX, Handlers
 from .logs import Logs
 from .registry import Registry
+from .secrets import SecretHandlers
 from .streams import Streams
 from .volumes import Volumes
 from .websockets import WebSockets
@@ -149,6 +150,7 @@ def _routes(
     units: Handlers, streams: Streams, files: Files, apps: Applications, volumes: Volumes
 ) -> dict[str, Handler]:
     logs, sockets = Logs(units.registry, apps, streams.hub), WebSockets(units.registry, apps)
+    secrets = SecretHandlers(apps)
     return {
         "": _nothing,
         "/units": _resource("units", GET=units.list_units),
@@ -167,6 +169,8 @@ def _routes(
         "/applications/{name}": _resource("application", GET=apps.get_state),
         "/applications/{name}/files": _resource("files", PUT=apps.put_files),
         "/applications/{name}/logs": _resource("logs", GET=logs.get),
+        "/applications/{name}/secrets": _resource("secrets", GET=secrets.get, PATCH=secrets.patch),
+        "/applications/{name}/secret-export": _resource("secret-export", POST=secrets.post_export),
         "/applications/{name}/plan": _resource("plan", POST=apps.post_plan),
         "/applications/{name}/releases": _resource("releases", GET=apps.get_history, POST=apps.post_release),
         "/applications/{name}/releases/{number}": _resource("release", GET=apps.get_release, PATCH=apps.patch_release),

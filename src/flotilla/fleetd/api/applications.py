@@ -16,6 +16,7 @@ from functools import cached_property
 from aiohttp import web
 
 from ...client.errors import VersionError
+from ...client.secrets import find_placeholders
 from ...common import protocol
 from ...common.image_names import kept_name
 from ...common.machine_calls import RemoveVolume, decode_request
@@ -31,11 +32,13 @@ from ...common.releases import (
 )
 from ...common.unit.name import APPLICATION_NAME, quote
 from ...plan.errors import PlanError
+from ...plan.render.files import fill_backup_file, name_backup_file
 from ...spec.request import REQUEST_MAX, ReleaseRequest
 from ..cluster.files import File, FileError, FileStore, is_versioned
 from ..cluster.model import Machine
 from ..releases import history
 from ..releases.admission import Admission
+from ..releases.secrets import SecretStore
 from ..releases.store import ConflictError, MixedVersionsError, ReleaseStore
 from .answers import ApiError, json_answer
 from .bodies import decode_body, json_body, read_large_record, record_answer
@@ -64,7 +67,7 @@ def read_number(text: str, what: str) -> int:
 
 
 @contextmanager
-def _translate_errors() -> Iterator[None]:
+def translate_errors() -> Iterator[None]:
     """Raise the errors of planning and storing as ApiError."""
     try:
         yield
@@ -96,7 +99,7 @@ class Applications:
 
     @cached_property
     def _admission(self) -> Admission:
-        return Admission(self.store, self._ask_machines)
+        return Admission(self.store, self.ask_machines)
 
     async def list(self, _request: web.Request) -> web.Response:
         return record_answer(ApplicationList(tuple(await self.store.summaries())))
@@ -128,6 +131,9 @@ class Applications:
                 file = File(str(one["name"]), base64.b64decode(one["content"], validate=True), str(one["mode"]))
                 if file.name.partition("/")[0] not in (name, certificates_group(name)) or is_versioned(file.name):
                     raise FileError(f"{quote(file.name)} is not a file of {name}: give {name}/NAME, without a version")
+                if file.name == name_backup_file(name) and find_placeholders(text := file.content.decode()):
+                    values = (await SecretStore(self.store.files).read(name))[0].values
+                    file = replace(file, content=fill_backup_file(text, values).encode())
                 await self.store.files.put(file, one["versioned"] is True, prune=False)
         except FileError as error:
             raise ApiError(400, str(error)) from None
@@ -141,7 +147,7 @@ class Applications:
         is_small = request.content_length is not None and request.content_length <= BODY_MAX
         async with nullcontext() if is_small else self._large_request:
             wanted = await read_large_record(request, ReleaseRequest, BODY_MAX if is_small else REQUEST_MAX)
-            with _translate_errors():
+            with translate_errors():
                 yield wanted
 
     async def post_plan(self, request: web.Request) -> web.Response:
@@ -194,9 +200,10 @@ class Applications:
         wanted = await decode_body(request, decode_request)
         if removal := wanted.find(RemoveVolume):
             CONNECTION.get().what = f"remove_volumes={quote(removal.volume)}"
-        return record_answer(MachineReports(await self._ask_machines(wanted)))
+        return record_answer(MachineReports(await self.ask_machines(wanted)))
 
-    async def _ask_machines(self, wanted: MachineRequest) -> tuple[MachineReport, ...]:
+    async def ask_machines(self, wanted: MachineRequest) -> tuple[MachineReport, ...]:
+        """Return the reports of a request's machines, by name."""
         machines = [one for one in await self._registry.machines() if not wanted.machines or one.id in wanted.machines]
         limit = asyncio.Semaphore(MACHINES_AT_ONCE)
 

@@ -58,6 +58,16 @@ def is_versioned(name: str) -> bool:
     return "@" in name
 
 
+def name_secrets_file(application: str) -> str:
+    """Return the name of the file with an application's secrets. No service has a capital."""
+    return f"{application}/Secrets"
+
+
+def is_secrets_file(name: str) -> bool:
+    """Whether a file is written and removed by ``/applications/NAME/secrets`` alone."""
+    return name == name_secrets_file(name.partition("/")[0])
+
+
 def check(name: str, mode: str, size: int) -> None:
     """Raise :class:`FileError` for a file that nobody could store."""
     if not _NAME.fullmatch(name):
@@ -150,6 +160,8 @@ class FileStore:
         With ``prune`` its other versions go, but for those that a unit or a release names.
         """
         check(file.name, file.mode, len(file.content))
+        if is_secrets_file(file.name):
+            raise FileError(f"{file.name} holds the application's secrets: use 'flotilla secret', or another name")
         key = self.keys.file(file.name)
         for kv in (await (self.etcd.prefix(f"{key}@") if versioned else self.etcd.range(key))).kvs:
             # What no key decrypts is of no use to anybody, and must not keep its replacement out.
@@ -198,7 +210,7 @@ class FileStore:
         ``alone``: the one of just this name, also when a unit names its group.
         """
         names = [name for name in await self.names() if name.startswith(beginning) and name != keep]
-        names = [name for name in names if name == beginning] if alone else names
+        names = [name for name in names if (name == beginning or not alone) and not is_secrets_file(name)]
         if not names:
             return []
         used: set[str] = set()
@@ -219,5 +231,5 @@ class FileStore:
             kvs = (await (self.etcd.prefix(key) if whole_group else self.etcd.range(key))).kvs
             if not kvs and not whole_group:
                 raise FileError(f"file {name} is not in the cluster: deploy it again, or store it with fleet_file")
-            files += [self.cipher.open(self._name(kv), kv.value) for kv in kvs]
+            files += [self.cipher.open(self._name(kv), kv.value) for kv in kvs if not is_secrets_file(self._name(kv))]
         return files

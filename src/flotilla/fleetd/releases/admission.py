@@ -11,23 +11,27 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
+from itertools import chain
+from typing import NamedTuple
 
 from ...common import protocol
 from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.protection import RestorePlan
 from ...common.releases import ACTIVE, DEPLOYED, FAILED, Application, ReleaseStatus
-from ...plan import backups, clones, planner
+from ...plan import backups, clones, partial, planner, rollback, secrets
 from ...plan.errors import PlanError
 from ...plan.release import Known, ReleasePlan, list_served_certificates
 from ...plan.render.files import ClusterFile, files_of
+from ...plan.secrets import Secrets
+from ...spec import secret_uses
 from ...spec.deployment import Deployment
-from ...spec.request import ReleaseRequest
-from ..cluster.files import File
+from ...spec.request import Deploy, ReleaseRequest
 from ..engine.image import Image
 from ..host import calendar
 from .clones import choose_copy
+from .secrets import SecretStore, to_stored
 from .store import ConflictError, MixedVersionsError, ReleaseStore, Snapshot
 
 #: Seconds for which the machines' reports for a plan also serve the release that follows it.
@@ -38,11 +42,20 @@ ATTEMPTS = 20
 AskMachines = Callable[[MachineRequest], Awaitable[Sequence[MachineReport]]]
 
 
+class Prepared(NamedTuple):
+    """A request with the values of its secrets, the files that it needs, and what is known so far."""
+
+    request: ReleaseRequest
+    files: Sequence[ClusterFile]
+    known: Known
+
+
 class Admission:
     """Answers requests for plans and releases. Both may raise ConflictError, FileError, VersionError and EtcdError."""
 
     def __init__(self, store: ReleaseStore, ask_machines: AskMachines) -> None:
         self._store = store
+        self._secrets = SecretStore(store.files)
         self._ask_machines = ask_machines
         self._reports: dict[tuple[str, str, MachineRequest], Sequence[MachineReport]] = {}
 
@@ -52,7 +65,7 @@ class Admission:
             await _validate(name, request)
             snapshot = await self._read_snapshot(name, request)
             request = await _isolate(request, snapshot)
-            plan = await self._plan(request, await _list_files(request), snapshot, None)
+            plan = await self._plan(await self._prepare(request, snapshot), snapshot, None)
         except PlanError as error:
             return ReleasePlan(errors=error.args)
         if not (plan.changes or plan.refusals):  # the client goes on to judge by what it has read whether all is up
@@ -94,14 +107,16 @@ class Admission:
         if lock := snapshot.image.get_protection(application.name).lock:
             raise ConflictError(lock)
         _check_base(application, request)
-        plan = await self._plan(request, files := await _list_files(request), snapshot, copy)
-        if plan.refusals:
-            raise PlanError(*plan.refusals)
+        plan = await self._plan(prepared := await self._prepare(request, snapshot), snapshot, copy)
+        if plan.refusals or plan.questions:
+            raise PlanError(*plan.refusals, *plan.questions)
         if plan.takeover:
             raise PlanError(f"docker compose still has its containers on {plan.takeover.host}: deploy again")
+        if request.deploy and request.deploy.clone:
+            await self._read_secrets(application.name, request.deploy, prepared.known.secrets, dry_run=False)
         # the client stores a certificate that replaces another when the release is up
         new = {*plan.new_files} - list_served_certificates(snapshot.state)
-        for file in (*(one for one in files if one.name in new), *plan.specs):
+        for file in (*(one for one in prepared.files if one.name in new), *plan.specs):
             await self._put(file, dry_run=False)
         status = ReleaseStatus(
             token=request.token,
@@ -112,11 +127,52 @@ class Admission:
         )
         return await self._store.add_release(snapshot, plan.release, status, plan.volumes, plan.clone)
 
-    async def _plan(
-        self, request: ReleaseRequest, files: Sequence[ClusterFile], snapshot: Snapshot, copy: RestorePlan | None
-    ) -> ReleasePlan:
+    async def _read_secrets(
+        self, name: str, deploy: Deploy, used: Mapping[str, Iterable[str]], dry_run: bool = True
+    ) -> Secrets:
+        """Return an application's secrets; for a clone also those of its source that are among ``used``, by user."""
+        if deploy.clone:
+            return await self._secrets.inherit(name, deploy.clone.source, chain(*used.values()), dry_run)
+        return (await self._secrets.read(name))[0]
+
+    async def _prepare(self, request: ReleaseRequest, snapshot: Snapshot) -> Prepared:
+        """Return a request with the values of its secrets, its files, and what it takes of stored ones."""
+        known = Known(snapshot.state)
+        if request.deploy:
+            return await self._prepare_deploy(request, request.deploy, known)
+        if request.apply_secrets:
+            return await self._prepare_secrets(request, known)
+        return Prepared(request, [], known)
+
+    async def _prepare_deploy(self, request: ReleaseRequest, deploy: Deploy, known: Known) -> Prepared:
+        deployment, name = deploy.deployment, known.state.application.name
+        if deploy.only:
+            old = Deployment.from_json(known.state.release.description) or Deployment(name)
+            deployment, staying = await asyncio.to_thread(partial.keep_others, deployment, old, deploy.only)
+            known = replace(known, staying=staying)
+        if templates := await asyncio.to_thread(secret_uses.extract_templates, deployment):
+            used = {user: secret_uses.list_used(one) for user, one in templates.items()}
+            values = await self._read_secrets(name, deploy, used)
+            if errors := list(secrets.find_use_errors(templates, values)):
+                raise PlanError(*errors)
+            deployment = await asyncio.to_thread(secret_uses.fill, deployment, values.values)
+            known = replace(known, secrets=secrets.record_versions(templates, values))
+        files = [*await asyncio.to_thread(files_of, deployment), *secrets.build_template_files(templates)]
+        return Prepared(replace(request, deploy=replace(deploy, deployment=deployment)), files, known)
+
+    async def _prepare_secrets(self, request: ReleaseRequest, known: Known) -> Prepared:
+        templates = await self._secrets.read_templates(known.state.release)
+        values = (await self._secrets.read(known.state.application.name))[0]
+        if errors := list(secrets.find_use_errors(templates, values)):
+            raise PlanError(*errors)
+        named = {user: await self._secrets.name_files(one, values.values) for user, one in templates.items()}
+        renamed = {user: {file.name: name for name, file in files.items()} for user, files in named.items()}
+        known = replace(known, renamed=renamed, secrets=secrets.record_versions(templates, values))
+        return Prepared(request, [file for files in named.values() for file in files.values()], known)
+
+    async def _plan(self, prepared: Prepared, snapshot: Snapshot, copy: RestorePlan | None) -> ReleasePlan:
         """Plan, and again with the machines' reports if the release needs anything new of them."""
-        known = await self._read_known(request, files, snapshot)
+        request, known = prepared.request, await self._read_known(prepared, snapshot)
         if request.deploy and request.deploy.clone and not known.state.own_units:
             known = await self._read_source(known, request.deploy.clone.source, snapshot.image, copy)
         plan = await asyncio.to_thread(planner.plan_request, request, known)
@@ -139,22 +195,32 @@ class Admission:
             is_copy_local=bool(backup and backup.local_to),
         )
 
-    async def _read_known(self, request: ReleaseRequest, files: Sequence[ClusterFile], snapshot: Snapshot) -> Known:
+    async def _read_known(self, prepared: Prepared, snapshot: Snapshot) -> Known:
         own, read = snapshot.state.application, self._store.read_releases
         others = [one for one in snapshot.image.applications.values() if one.active and one.name != own.name]
-        stored = {file.name: await self._put(file, dry_run=True) for file in files}
-        return Known(
-            snapshot.state,
-            versions={name: versioned for name, (versioned, _is_new) in stored.items()},
-            new_files=tuple(name for name, (_versioned, is_new) in stored.items() if is_new),
+        stored = [(file.name, *await self._put(file, dry_run=True)) for file in prepared.files]
+        known = replace(
+            prepared.known,
+            versions={name: versioned for name, versioned, _is_new in stored},
+            new_files=tuple(name for name, _versioned, is_new in stored if is_new),
             pending={one.name: [*(await read(one, ACTIVE)).values()] for one in others},
-            kept=await read(own, (*ACTIVE, DEPLOYED, FAILED)) if request.roll_back else {},
         )
+        return await self._read_earlier(known, wanted.number) if (wanted := prepared.request.roll_back) else known
+
+    async def _read_earlier(self, known: Known, number: int) -> Known:
+        """Return what is known, with what a rollback needs."""
+        state = known.state
+        known = replace(known, kept=await self._store.read_releases(state.application, (*ACTIVE, DEPLOYED, FAILED)))
+        if (target := known.kept.get(rollback.choose_target(state, number).number)) is None:
+            return known
+        present = (await self._secrets.read(state.application.name))[0]
+        old = set(secrets.list_outdated(present, target)) - set(secrets.list_outdated(present, state.release))
+        variables = await self._secrets.list_changed_variables(state.release, target)
+        return replace(known, old_secrets=sorted(old), old_variables=variables)
 
     async def _put(self, file: ClusterFile, dry_run: bool) -> tuple[str, bool]:
         """Return the file's name with its version, and whether the cluster has lacked it."""
-        content = File(file.name, file.content.encode("utf-8", "surrogateescape"), file.mode)
-        return await self._store.files.put(content, file.versioned, dry_run, prune=False)
+        return await self._store.files.put(to_stored(file), file.versioned, dry_run, prune=False)
 
     async def _ask(self, name: str, request: ReleaseRequest, question: MachineRequest) -> Sequence[MachineReport]:
         """Return the machines' reports; those of the request's plan if they are fresh, as asking takes long."""
@@ -180,10 +246,6 @@ async def _isolate(request: ReleaseRequest, snapshot: Snapshot) -> ReleaseReques
     if request.deploy is None or not (request.deploy.clone or snapshot.state.application.clone):
         return request
     return replace(request, deploy=await asyncio.to_thread(clones.prepare, request.deploy, snapshot.state, time.time()))
-
-
-async def _list_files(request: ReleaseRequest) -> list[ClusterFile]:
-    return await asyncio.to_thread(files_of, request.deploy.deployment) if request.deploy else []
 
 
 def _check_versions(image: Image) -> None:

@@ -47,6 +47,7 @@ from ...common.unit.actions import (
     steps,
 )
 from ...common.unit.claim import Claims
+from ..cluster.files import name_secrets_file
 from ..cluster.model import LAUNCHED, JobState, RecordError, Unit, encode_record, encode_unit
 from ..cluster.remote_exec import Execute, Request, ask_machine
 from ..engine.engine import Engine
@@ -247,6 +248,9 @@ class Phase:
         await self._guarded([empty, *(e.op_delete(keys.release(self._name, number)) for number in earlier)])
         await self._store.prune(self._name, certificates=True)
         last = [e.op_delete(keys.release(self._name, self._status.number))]
+        last += (
+            [e.op_delete(keys.file(name_secrets_file(self._name)))] if self._application.clone else []
+        )  # as its data
         while not await self._store.write(replace(self._application, releases=()), last, [self._engine.guard]):
             await self._reread()
         log.info("application %s is removed", self._name)
@@ -473,6 +477,6 @@ class Phase:
 
     async def _end(self, state: str, more: Iterable[e.Json] = (), **fields: Any) -> None:
         self.is_ending = True
-        await self._update(list(more), state=state, **fields)
+        await self._update(list(more), state=state, ended=int(time.time()), **fields)
         why = f": {self._status.message}" if self._status.message else ""
         log.info("release %d of %s is %s%s", self._status.number, self._name, state, why)

@@ -14,10 +14,12 @@ from dataclasses import dataclass, field, replace
 from ...common.network import certificate_file
 from ...common.releases import certificates_group
 from ...common.unit.records import FILE_MAX
+from ...spec.container import map_texts
 from ...spec.deployment import Deployment
 from ...spec.project_files import pack
 from ...spec.protection import BackupSettings
 from ...spec.proxy import Proxy, obtained
+from ...spec.secret_uses import fill_location, fill_text
 from ...spec.service import File, Service
 
 #: In place of a path, which never begins so: the file with a service's secret variables.
@@ -89,6 +91,23 @@ def pack_tree(deployment: Deployment, tree: str) -> list[ClusterFile]:
 def name_backup_file(application: str) -> str:
     """Return the name of the file of :func:`build_backup_file`, without its version. No service has a capital."""
     return f"{application}/Backup"
+
+
+def name_template_file(application: str, user: str) -> str:
+    """Return the name of the file with the template of a user of secrets, without its version."""
+    return f"{application}/Template.{user}"
+
+
+def user_of_template(name: str) -> str:
+    """Return whose template a file is, or "" if it is none."""
+    return name.partition("/Template.")[2].partition("@")[0]
+
+
+def fill_backup_file(text: str, values: Mapping[str, str]) -> str:
+    """Return the content of :func:`build_backup_file` with the values of its secrets. Raises KeyError, ValueError."""
+    content = json.loads(text)
+    content["location"] = fill_location(content["location"], values)
+    return json.dumps(map_texts(content, lambda one: fill_text(one, values)), sort_keys=True)
 
 
 def build_backup_file(application: str, backup: BackupSettings) -> ClusterFile:
