@@ -23,14 +23,23 @@ KEYS = (
         for kind, rest in (
             *(("assign", "/x.service"), ("state", "/x.service"), ("presence", ""), ("metadata", "/x")),
             *(("ask", "/1"), ("answer", "/1/0"), ("cut", "/job.service"), ("announce", "/web/web@1.service")),
+            ("job", "/job.service"),
         )
         for whose in ("own", "other")
     ),
 )
 WRITES = {
-    "machine": ("presence/{own}", "state/{own}/", "ask/{own}/", "answer/{own}/", "announce/{own}/", "cut/{own}/"),
+    "machine": (
+        "presence/{own}",
+        "state/{own}/",
+        "ask/{own}/",
+        "answer/{own}/",
+        "announce/{own}/",
+        "cut/{own}/",
+        "job/{own}/",
+    ),
     "engine": ("leader", "target/", "assign/", "move/"),
-    "api": ("unit/", "metadata/", "drain/", "move/", "ask/", "answer/", "member/", "protection/"),
+    "api": ("unit/", "metadata/", "drain/", "move/", "ask/", "answer/", "member/", "protection/", "job/"),
 }
 Ask = Callable[[str, dict[str, Any]], tuple[int, str]]
 """Asks the gateway as the user: path and body to status and answer."""

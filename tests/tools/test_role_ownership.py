@@ -32,6 +32,7 @@ VARIANTS: list[dict[str, Any]] = [
         "docker_repository_url": "https://docker.example",
         "docker_registries": [{"name": "registry.example", "username": "user", "password": "secret", "ca": "PEM"}],
         "fleet_notify_command": "true",
+        "fleet_heartbeat_url": "https://watch.example/1",
     },
     {"docker_engine": "podman", "docker_podman_storage": {"storage": {"driver": "vfs"}}},
     {"docker_rootless_user": "builder"},

@@ -95,6 +95,10 @@ class Config:
     listen_keyfile: str = ""
     notify_command: str = ""
     """A file with what the shell runs when something needs attention; "": nothing."""
+    heartbeat_url: str = ""
+    """A file with the URL that the leader requests every minute; "": none."""
+    etcd_member: bool = False
+    """Whether this host is one, and so runs ``notify_command`` when there is no quorum."""
 
     @property
     def machine_ttl(self) -> int:
@@ -288,7 +292,7 @@ _READERS: dict[str, Callable[[str, str], object]] = {
     "metadata": metadata,
     "reboot_window": window,
     **dict.fromkeys(("etcd_request_timeout", "engine_reconcile_interval", "agent_ttl", "partition_grace"), duration),
-    **dict.fromkeys(("systemd_user", "disable_engine", "self_updating"), _boolean),
+    **dict.fromkeys(("systemd_user", "disable_engine", "self_updating", "etcd_member"), _boolean),
     "verbosity": lambda key, text: _integer(key, text, 0, 9),
     "token_limit": lambda key, text: _integer(key, text, 1, 65535),
     "etcd_key_prefix": lambda _key, text: normal_prefix(text),

@@ -23,6 +23,8 @@ BUNDLE_VERSION = f"{BUNDLES}/version"
 BUNDLE_PACKAGES = f"{BUNDLE}/packages.json"
 #: In memory: what our programs on a machine share.
 RUNTIME = "/run/flotilla"
+#: Has a file for each scheduled job, in which its unit notes how its last run has ended.
+JOB_ENDS = f"{RUNTIME}/job-ends"
 #: Has the files of the units that fleet has given to a machine.
 UNIT_FILES = "/run/fleet/units"
 #: The PATH that systemd gives to services.

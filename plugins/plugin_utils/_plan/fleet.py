@@ -23,7 +23,7 @@ from .hosts import Cluster, Controller, Host, address, in_url, is_translated
 from .removal import removed
 from .settings import Fleet
 
-NOTIFY_COMMAND = "/etc/fleet/notify"
+NOTIFY_COMMAND, HEARTBEAT_URL = "/etc/fleet/notify", "/etc/fleet/heartbeat"
 LIBRARIES = ["python3-aiohttp", "python3-cryptography", "python3-dbus-fast"]
 
 COMMANDS = ("fleetctl", "flotilla")
@@ -124,6 +124,7 @@ API = (
     "member/",
     "protection/",
     "found/",
+    "job/",
     "application/",
     "release/",
     "network/",
@@ -139,6 +140,7 @@ MACHINE = (
     "presence/{id}",
     "state/{id}/",
     "cut/{id}/",
+    "job/{id}/",
     "announce/{id}/",
     "ask/{id}/",
     "answer/{id}/",
@@ -307,7 +309,7 @@ class FleetPlan:
 
 
 def _configuration(
-    host: Host, settings: Fleet, servers: t.Sequence[str], public_ip: str, with_users: bool
+    host: Host, settings: Fleet, servers: t.Sequence[str], public_ip: str, with_users: bool, is_member: bool
 ) -> dict[str, t.Any]:
     """The content of fleet.conf."""
     listening = {
@@ -328,6 +330,8 @@ def _configuration(
         **os_updates.configuration(host, settings.reboot_window, len(servers)),
         **({"etcd_credentials": ETCD_CREDENTIALS} if with_users else {}),
         **({"notify_command": NOTIFY_COMMAND} if settings.notify_command else {}),
+        **({"etcd_member": "true"} if settings.notify_command and is_member else {}),
+        **({"heartbeat_url": HEARTBEAT_URL} if settings.heartbeat_url else {}),
         **(listening if settings.listen else {}),
         **settings.extra_settings,
     }
@@ -340,7 +344,7 @@ def _parts(settings: Fleet, machine_id: str) -> dict[str, str]:
 
 
 def _files(
-    render: t.Callable[[str], str], files_key: str, other_keys: t.Sequence[str], with_users: bool, notify_command: str
+    render: t.Callable[[str], str], files_key: str, other_keys: t.Sequence[str], with_users: bool, settings: Fleet
 ) -> list[dict[str, t.Any]]:
     system = "/etc/systemd/system"
     # read anew for each use
@@ -370,9 +374,9 @@ def _files(
             "sensitive": True,
         }
         files.append(credentials)
-    if notify_command:
-        # as secret as the address of a web hook
-        files.append({"path": NOTIFY_COMMAND, "content": f"{notify_command}\n", **secret})
+    # as secret as the address of a web hook
+    alarms = {NOTIFY_COMMAND: settings.notify_command, HEARTBEAT_URL: settings.heartbeat_url}
+    files += [{"path": path, "content": f"{text}\n", **secret} for path, text in alarms.items() if text]
     return files
 
 
@@ -446,7 +450,8 @@ def plan_fleet(host: Host, cluster: Cluster, controller: Controller, etcd_users:
     venv = _venv(host, controller)
     parts = _parts(settings, machine_id)
     directory = secrets.directory(host.values)
-    configuration = _configuration(host, settings, servers, public_ip, with_users)
+    is_member = host.name in cluster.group(host.values["etcd_group"])
+    configuration = _configuration(host, settings, servers, public_ip, with_users, is_member)
 
     def password(part: str, user: str) -> str:
         if part == "machine" and etcd_users:
@@ -483,7 +488,7 @@ def plan_fleet(host: Host, cluster: Cluster, controller: Controller, etcd_users:
         "users": [{"name": login, "groups": ["fleet"]}] if login in host.facts.get("users", ()) else [],
         "directories": [{"path": "/etc/motd.d"}, {"path": host.layout.completions}],
         "files": [
-            *_files(render, controller.password(directory, FILES), other_keys, with_users, settings.notify_command),
+            *_files(render, controller.password(directory, FILES), other_keys, with_users, settings),
             *_commands(render, host.layout),
         ],
         "reads": programs.reads(host.layout),
@@ -493,6 +498,7 @@ def plan_fleet(host: Host, cluster: Cluster, controller: Controller, etcd_users:
         "absent": [
             *([] if with_users else [ETCD_CREDENTIALS]),
             *([] if settings.notify_command else [NOTIFY_COMMAND]),
+            *([] if settings.heartbeat_url else [HEARTBEAT_URL]),
         ],
         "ready": [
             {"type": "http", "unix_socket": "/run/fleet.sock", "path": "/fleet/v1/machines", "contains": machine_id}

@@ -28,6 +28,8 @@ def _of_variables(host: Host) -> t.Iterator[str]:
         yield "credentials in docker_client_config"
     if host.values["fleet_notify_command"]:
         yield "addresses and tokens in fleet_notify_command"
+    if host.values["fleet_heartbeat_url"]:
+        yield "fleet_heartbeat_url"
 
 
 def plan_revocation(host: Host, cluster: Cluster, controller: Controller, files: t.Sequence[str]) -> RevocationPlan:

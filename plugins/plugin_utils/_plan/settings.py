@@ -156,6 +156,7 @@ class Fleet(Settings):
     listen_certfile: str
     listen_keyfile: str
     notify_command: str
+    heartbeat_url: str
     extra_settings: dict[str, t.Any]
     coreos_compat: bool
     python: str

@@ -60,6 +60,9 @@ fleet_listen_keyfile: "{{ pki_host_directory | default(lookup('flotilla.cluster.
 # line per notice, and as JSON {"text": ...} in the variable FLEET_NOTICES. It runs as an unprivileged user.
 fleet_notify_command: ""
 
+# URL that the leading machine requests every minute, for a service that raises an alarm when the requests stop.
+fleet_heartbeat_url: ""
+
 # Further settings of fleet.conf, key to value.
 fleet_extra_settings: {}
 

@@ -85,6 +85,12 @@ argument_specs:
         type: str
         default: ''
         no_log: true
+      fleet_heartbeat_url:
+        description: >-
+          URL that the leading machine requests every minute, for a service that raises an alarm when the requests stop.
+        type: str
+        default: ''
+        no_log: true
       fleet_extra_settings:
         description: Further settings of fleet.conf, key to value.
         type: dict

@@ -5,6 +5,7 @@
 #   replica update UNIT SPEC ORDER SECONDS   has the supervisor replace the container
 #   replica stop UNIT GRACE                  sends the stop signal, by itself if the supervisor or the engine does not
 #   replica kill UNIT                        kills what still runs, with the kernel's help alone
+#   replica note-end UNIT                    notes for fleetd how the run of a scheduled job has ended
 #
 # src/flotilla/supervisor/calls.py is the other side.
 set -u
@@ -87,6 +88,12 @@ kill)
         sleep 0.05
     done
     rm -f "$running"/*
+    ;;
+note-end)
+    # systemd forgets it at the next start, which may follow at once. A run that was skipped is none.
+    [ "${SERVICE_RESULT:-}" != exec-condition ] || exit 0
+    mkdir -p "$state/job-ends"
+    echo "$INVOCATION_ID $(date +%s) ${SERVICE_RESULT:--} ${EXIT_STATUS:--}" >"$state/job-ends/$2"
     ;;
 *)
     echo "replica: $1 is unknown: upgrade this machine with site.yml" >&2

@@ -51,6 +51,7 @@ VERBS = {
         ),
     ),
     "await-network": Command("...node.network:await_network", "wait until this machine reaches all others", "SECONDS"),
+    "begin-run": Command("...node.job_runs:begin_run", "record that a scheduled job begins a run", "UNIT"),
     "build": Command("...deploy.build:build_from_input", "build the image that standard input describes and holds"),
     "fetch-image": Command("...node.image_transfer:fetch_image", "copy an image from a machine that has it", "NAME"),
     "kept-images": Command("...node.machine_request:kept_images", "list the images that stored releases need"),

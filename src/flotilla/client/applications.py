@@ -32,6 +32,7 @@ Json = dict[str, Any]
 
 _FILES_BYTES = 900_000  # of one request; the API takes 1 MiB
 _PLAN_SECONDS = 600.0  # for files on a slow line, and for the preflight on many machines
+_JOB_SECONDS = 7 * 86400.0  # the machine ends a job at its own limit
 _ASKED_AT_ONCE = 10  # for the timeout: fleetd asks many machines in several rounds
 
 
@@ -203,6 +204,12 @@ class Cluster:
         answer = self._send(Request("POST", f"/units/{unit}/restart?{query}", seconds=seconds))[0]
         if answer.get("code"):
             raise CtlError(f"unit {unit} did not come up after its restart: {str(answer.get('text')).strip()}")
+
+    def run_job(self, unit: str, machine: str) -> str:
+        """Run a job on a machine, or join its run, up to the end. Returns what the machine says if that has failed."""
+        query = urlencode({"machineID": machine, "format": "json"})
+        answer = self._send(Request("POST", f"/units/{unit}/start?{query}", seconds=_JOB_SECONDS))[0]
+        return str(answer.get("text")).strip() or "it has failed" if answer.get("code") else ""
 
     def volume_statuses(self) -> Sequence[VolumeStatus]:
         return _decoded(VolumeList, self._send(Request("GET", "/volumes"))[0]).volumes

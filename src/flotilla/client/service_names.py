@@ -5,11 +5,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
 
-from ..common.releases import ClusterState, Replica, StoredUnit
 from ..common.unit.name import instance_of, is_template
 from .errors import CtlError
+
+if TYPE_CHECKING:  # they take long to load
+    from ..common.releases import ClusterState, Replica, StoredUnit
 
 _NAME_MAX = 48
 
@@ -34,11 +37,21 @@ def name_replica(unit: StoredUnit) -> str:
     return "-".join(filter(None, (short_name(unit.application, unit.service), instance_of(unit.name))))
 
 
+def explain_missing(application: str) -> str:
+    """Return the error for an application that the cluster does not have."""
+    return f"the cluster has no application {application}: deploy it with 'flotilla up', or see 'flotilla ls'"
+
+
+def explain_unknown(application: str, word: str, known: Iterable[str]) -> str:
+    """Return the error for a service that an application does not have; ``known`` are those that it has."""
+    hint = "one with profiles is deployed only with --profile"
+    return f"{application} has no service {word}; its services are: {', '.join(known) or 'none'} ({hint})"
+
+
 def require_application(state: ClusterState) -> ClusterState:
     """Return the state of an application that the cluster has. Raises CtlError for any other."""
     if not state.application.releases:
-        hint = "deploy it with 'flotilla up', or see 'flotilla ls'"
-        raise CtlError(f"the cluster has no application {state.application.name}: {hint}")
+        raise CtlError(explain_missing(state.application.name))
     return state
 
 
@@ -49,9 +62,7 @@ def choose_services(state: ClusterState, words: Sequence[str]) -> list[str]:
     names = [word if word in known and name not in known else name for word, name in zip(words, names, strict=True)]
     for word, name in zip(words, names, strict=True):
         if name not in known:
-            shown = ", ".join(short_name(application, one) for one in known) or "none"
-            hint = "one with profiles is deployed only with --profile"
-            raise CtlError(f"{application} has no service {word}; its services are: {shown} ({hint})")
+            raise CtlError(explain_unknown(application, word, (short_name(application, one) for one in known)))
     return list(dict.fromkeys(names)) or known
 
 

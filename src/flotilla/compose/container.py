@@ -138,7 +138,7 @@ def _has_to_be_healthy(name: str, project: Project) -> bool:
 
 
 def _environment(service: Model) -> tuple[Description, Description]:
-    """Return the variables with several lines, a template or a secret, which become secret arguments, and all others."""
+    """Return the variables with lines, a template or a secret, which become secret arguments, and all others."""
     variables = {key: str(value) for key, value in (service.get("environment") or {}).items() if value is not None}
     multiline = {
         key: value

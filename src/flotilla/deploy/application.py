@@ -118,7 +118,7 @@ class Application:
         if errors := errors + imported.errors:
             raise RefusedError(errors)
         if not (imported.services or others.services or others.proxies):
-            hint = "add one, give --profile or COMPOSE_PROFILES if all have profiles, or remove the application with 'flotilla down'"
+            hint = "add one, set COMPOSE_PROFILES if all have profiles, or remove the application with 'flotilla down'"
             raise RefusedError([f"the files of {self.name} have no service: {hint}"])
         # x-flotilla may hold anything
         services = read_descriptions(Service, imported.services, errors)

@@ -133,7 +133,7 @@ def choose_named(deployment: Deployment, words: Sequence[str], with_dependencies
 
 
 def narrow(deployment: Deployment, only: Sequence[str]) -> Deployment:
-    """Return a deployment with these services and their builds alone, to supply their images; without names, as it is."""
+    """Return a deployment with these services and their builds alone; without names, with all."""
     services = [one for one in deployment.services if one.name in only or not only]
     builds = [one for one in deployment.builds if any(service.image == one.image for service in services)]
     return replace(deployment, services=services, builds=builds)

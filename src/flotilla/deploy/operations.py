@@ -5,15 +5,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError, RejectedError
 from ..client.secrets import SecretChange, SecretList
+from ..client.service_names import choose_services, name_replica, require_application
 from ..common.machine_calls import ListResources
 from ..common.machine_requests import MachineRequest
 from ..common.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState
+from ..common.unit.file import runs_once
+from ..plan.ordering import group_by_level
 from ..plan.release import ReleasePlan
 from ..plan.rollback import warn_of_migrations
 from ..spec.deployment import Deployment
@@ -41,7 +44,9 @@ def _carry_out(
     if plan.refusals:
         raise RefusedError(plan.refusals)
     observer.planned(plan)
-    if plan.questions and request.roll_back and not options.dry_run:
+    for text in plan.questions if options.dry_run else ():
+        observer.warn(text)
+    if plan.questions and not options.dry_run:
         observer.confirm(plan.questions)
         request = replace(request, roll_back=RollBack(plan.rollback_to, is_confirmed=True))
     has_work = (
@@ -70,7 +75,7 @@ def scale(
 
 
 def change_secrets(
-    cluster: Cluster, application: str, change: SecretChange, options: Options, observer: Observer
+    cluster: Cluster, application: str, change: SecretChange, options: Options, observer: Observer | None = None
 ) -> tuple[SecretList, Outcome | None]:
     """Set or remove secrets, and make a release if services use them. Raises CtlError.
 
@@ -87,11 +92,34 @@ def change_secrets(
         return after, None
     try:
         return after, _carry_out(
-            cluster, state, replace(options.make_request(state), apply_secrets=True), options, observer
+            cluster, state, replace(options.make_request(state), apply_secrets=True), options, observer or Observer()
         )
     except (RefusedError, ReleaseFailedError) as error:
         kept = "The new value is stored, and the next deployment uses it; services run with the earlier one."
         raise CtlError(f"{'; '.join(error.errors) if isinstance(error, RefusedError) else error}\n{kept}") from None
+
+
+def restart(cluster: Cluster, state: ClusterState, words: Sequence[str], dry_run: bool) -> list[str]:
+    """Restart the running replicas of services, or of all, one after the other; returns their names. Raises CtlError."""
+    check_unlocked(require_application(state).application)
+    services = choose_services(state, words)
+    running = (
+        one
+        for one in state.own_units
+        if one.state == "launched" and one.claims.container and not runs_once(one.options)
+    )
+    units = [
+        one
+        for group in group_by_level([*running], state.release.description)
+        for one in group
+        if one.service in services
+    ]
+    if placeless := [name_replica(one) for one in units if not one.replicas]:
+        raise RefusedError([f"{', '.join(placeless)} has no machine: see 'flotilla ps'"])
+    for unit, replica in () if dry_run else ((unit, replica) for unit in units for replica in unit.replicas):
+        cluster.restart(unit.name, replica.machine, state.release.timeout + 60)
+        await_network(cluster, state.application.name)  # before the next one stops
+    return [*map(name_replica, units)]
 
 
 def described(state: ClusterState) -> Deployment:

@@ -22,7 +22,7 @@ from ..common.machine_calls import Connect, IdentifyFirewall
 from ..common.machine_requests import MachineRequest
 from ..common.network import Route
 from ..common.releases import ClusterState, Release
-from .addresses import Address, Probe, list_addresses, order_machines, plan_probes
+from ..plan.addresses import Address, Probe, list_addresses, order_machines, plan_probes
 
 _NO_SERVICE = (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
 _NO_CONNECTION = (c.REFUSED, c.REJECTED, c.TIMED_OUT)

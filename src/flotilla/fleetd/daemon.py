@@ -30,10 +30,12 @@ from ..common.sd_notify import notify
 from ..common.unit.faults import SYSTEMD, Health
 from ..common.volumes import POOL_FOLDER
 from .agent.agent import Agent
+from .agent.job_runs import JobRuns
 from .api.access import NO_TLS
 from .api.app import make_app, make_runner
 from .api.connections import TlsSite
 from .api.registry import Registry
+from .api.this_machine import ThisMachine
 from .cluster.cluster_guard import ClusterGuard, accept
 from .cluster.files import Cipher, FileStore
 from .cluster.keys import Keys
@@ -41,6 +43,7 @@ from .cluster.model import Machine
 from .cluster.presence import LeaseLost, Presence, booted
 from .cluster.remote_exec import Executor
 from .cluster.services import LEASE_SECONDS, ServiceRegistry
+from .engine.alarms import OutageAlarm
 from .engine.engine import Engine
 from .engine.notifier import Notifier
 from .exported_metrics import metrics_of
@@ -250,7 +253,7 @@ class Daemon:
         )
         self.engine.presence = self.presence
         self.files = FileStore(self.registry.etcd, keys, Cipher())
-        self.engine.leader_jobs.append(Rollouts(self.engine, ReleaseStore(self.files), self.registry.execute).run)
+        self.engine.leader_jobs.append(Rollouts(self.engine, ReleaseStore(self.files), self.registry).run)
         self.engine.leader_jobs.append(ImageCopies(self.engine, self.registry.etcd, keys).run)
         self.engine.leader_jobs.append(VolumeUpkeep(self.engine, self.registry.etcd, self.registry.ask).run)
         self.engine.leader_jobs.append(Operations(self.engine, ReleaseStore(self.files), self.registry.ask).run)
@@ -263,7 +266,12 @@ class Daemon:
         self.health = HealthCheck(config, self.etcd, lambda: self.engine.leading, *tell)
         self._unhealthy: tuple[str, ...] = ()
         login = Path(config.state_directory).parent / "motd"
-        self.notifier = Notifier(self.engine, self.presence, self.health.look, login, config.notify_command)
+        command = config.notify_command
+        outage = OutageAlarm(command, self.machine.name, state_files) if command and config.etcd_member else None
+        self.notifier = Notifier(
+            self.engine, self.presence, self.health.look, login, command, config.heartbeat_url, outage
+        )
+        self.job_runs = JobRuns(self.agent)
         self.services = ServiceRegistry(
             self.etcd, keys, self.machine.id, address, min(LEASE_SECONDS, config.machine_ttl)
         )
@@ -292,6 +300,7 @@ class Daemon:
 
     def _on_state(self, name: str, state: ActiveState) -> None:
         self.agent.on_state(name, state)
+        self.job_runs.on_state(name)
 
     def _on_reloaded(self) -> None:
         self.agent.on_reloaded()
@@ -334,6 +343,8 @@ class Daemon:
             supervisor_client.follow_health(self._on_health),
             self.notifier.follow(),
             self.notifier.run(),
+            self.notifier.beat(),
+            self.job_runs.run(),
             self.executor.run(),
             self.peers.run(),
             self.agent.quadlets.follow(self.presence.tell_podman),
@@ -426,6 +437,7 @@ class Daemon:
             services=self.services,
             notices=lambda: self.notifier.notices,
             files=self.files,
+            here=ThisMachine(self.job_runs, self.notifier),
         )
         runner = make_runner(app)
         await runner.setup()

@@ -20,7 +20,7 @@ from ..spec import namespaces
 from ..spec import order as _order
 from ..spec.container import ContainerConfig, list_changes, map_texts
 from ..spec.deployment import Deployment
-from ..spec.protection import CALENDAR
+from ..spec.protection import CALENDAR, parse_duration
 from ..spec.proxy import PORTS_MAX, Proxy
 from ..spec.replica import SPECIFIERS
 from ..spec.run_options import parse_arguments
@@ -202,8 +202,10 @@ def _file_errors(service: Service) -> list[str]:
 def _schedule_errors(service: Service) -> list[str]:
     text = service.schedule
     if text is None:
-        return []
+        return ["time_limit is for a job: add schedule, or remove it"] if service.time_limit is not None else []
     errors = []
+    if service.time_limit is not None and parse_duration(service.time_limit) is None:
+        errors.append(f'time_limit is "{service.time_limit}": give a duration such as 90s, 15m or 2d')
     if not CALENDAR.fullmatch(text):
         errors.append(f'schedule is "{text}": give a calendar event of systemd, such as daily or *-*-* 03:30:00')
     if service.replicas is not None:

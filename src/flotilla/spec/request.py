@@ -67,7 +67,7 @@ class RollBack:
 @codec.exact
 @dataclass(frozen=True)
 class ReleaseRequest:
-    """One of ``deploy``, ``roll_back``, ``scale``, ``apply_secrets`` and ``remove``, for the application that the path names.
+    """One of ``deploy``, ``roll_back``, ``scale``, ``apply_secrets`` and ``remove``, for one application.
 
     :ivar base: the application's :attr:`~..common.releases.Application.base` as the client has seen it
     :ivar token: chosen by the client, so that a request that is sent twice makes one release

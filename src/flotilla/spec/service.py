@@ -25,6 +25,8 @@ from .run_options import parse_arguments, parse_port, parse_size, parse_volume
 PORT = re.compile(
     r"(?:(?:(?P<address>\[[0-9a-fA-F:]+\]|[0-9]+(?:\.[0-9]+){3}):)?(?P<host>[0-9]+):)?(?P<container>[0-9]+)(?:/(?P<protocol>tcp|udp|sctp))?"
 )
+#: That of a job which has none of its own.
+TIME_LIMIT = "12h"
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -175,6 +177,13 @@ class Service:
         " completion, on one machine or on each (C(global)). Its unit is called C(NAME.service), its timer"
         " C(NAME.timer).",
         default=None,
+        guard=True,
+    )
+    time_limit: str | None = key(
+        "How long a run of a job with C(schedule) may take, such as V(90s), V(15m) or V(2d). It is then stopped, and"
+        " counts as failed.",
+        default=None,
+        shown_default=TIME_LIMIT,
         guard=True,
     )
     environment: Mapping[str, object] = key(

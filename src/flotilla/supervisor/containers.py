@@ -108,6 +108,8 @@ class Containers:
         self.has_no_engine = False
         self.on_running: Callable[[str], None] = lambda _unit: None
         """Is called with the unit of each container that is seen to have started."""
+        self.on_restart: Callable[[str], None] = lambda _service: None
+        """Is called with the service of each one that has run before."""
         self._looking: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._changes: WeakValueDictionary[str, asyncio.Event] = WeakValueDictionary()
         # there is none after a reboot
@@ -202,6 +204,8 @@ class Containers:
             self._observe(known)
             if known.unit and known.pid and not (before and before.pid == known.pid):
                 self.on_running(known.unit)
+            if known.unit and before and before.has_run and known.started_at != before.started_at:
+                self.on_restart(known.labels.get(SERVICE_LABEL, ""))
         self.wake(*(one.labels.get(UNIT_LABEL, "") for one in (before, known) if one))
         return known
 

@@ -4,8 +4,8 @@
 """flotilla-supervisor.service: wires the parts together, and answers requests at its control socket.
 
 A request and its answer are one line of JSON each. ``action`` is ``report``, ``engine``, ``outdated``, ``resources``,
-``firewall``, ``call``, ``create``, ``release`` or ``fence``. To ``health`` there is a line at each change, for as long
-as it is read; after ``stream`` come the messages of streams.py. Units use calls.py.
+``firewall``, ``figures``, ``call``, ``create``, ``release`` or ``fence``. To ``health`` there is a line at each change,
+for as long as it is read; after ``stream`` come the messages of streams.py. Units use calls.py.
 """
 
 from __future__ import annotations
@@ -46,6 +46,7 @@ from ..common.unit.faults import NETWORK, Health
 from ..fleetd.cluster.files import Cipher, FileStore
 from ..fleetd.cluster.model import Target, Unit
 from ..fleetd.host.supervisor_client import HEARTBEAT
+from ..fleetd.streams.figures import ReadFigures
 from ..fleetd.streams.link import Link as StreamLink
 from ..fleetd.streams.link import MachineCall
 from ..spec.container import ContainerConfig
@@ -54,6 +55,7 @@ from . import diagnosis, draining, resources
 from .containers import Containers
 from .engine import Engine
 from .factory import Factory
+from .figures import Meter
 from .guests import Guests
 from .images import prune_images
 from .inspection import Inspection
@@ -120,7 +122,9 @@ class Supervisor:
         self._containers = Containers(settings, self._engine, RUNTIME, self._on_change, self._on_engine)
         self._factory = Factory(self._engine, self._containers, self, machine)
         self._replicas = Replicas(self._factory, machine, self._read_placement)
-        self._streams = Streams(self._factory)
+        self._meter = Meter(LASTING / "figures.json", self._containers.leases.values, lambda: self._proxy.backends)
+        self._containers.on_restart = self._meter.count_restart
+        self._streams = Streams(self._factory, self._meter)
         self._mesh = mesh.Mesh(settings, machine)
         self._kernel, self._proxy = kernel.Kernel(settings), proxy.Proxy()
         self._forwarder, self._connections = Forwarder(), Connections()
@@ -453,6 +457,8 @@ class Supervisor:
             return codec.encode(await resources.list_resources(self._engine))
         if action == "firewall":
             return {"has_firewall": await kernel.has_foreign_firewall()}
+        if action == "figures":
+            return codec.encode(self._meter.describe(ReadFigures()))
         if action == "call":
             held = list(self._containers.leases.values())
             return codec.encode(await diagnosis.answer(decode_request(request["request"]), self.view(), held))
@@ -513,12 +519,14 @@ class Supervisor:
         works += [kernel.watch(self._repair), self._tick(), self._serve(sockets), self._silence.run()]
         works += [self._vitals.run(), self._watch_proxy(), self._replicas.run(), prune_images(self._engine)]
         works += [self._factory.files.watch(self._on_change), self._guests.job.run(), self._streams.run()]
+        works.append(self._meter.run())
         tasks = [asyncio.ensure_future(work) for work in (*works, stop.wait())]
         self._on_change()
         await _within(ETCD_SECONDS, self._tunnel.done())
         notify("READY=1")
         done, _pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         self._save()
+        self._meter.save()
         done.pop().result()
         # Closing the servers would remove systemd's socket, and nothing else has to be undone.
         os._exit(0)

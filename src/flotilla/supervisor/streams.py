@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Answers the streams about replicas: exec, run, cp and port-forward. ``client/stream_calls.py`` has the calls."""
+"""Answers the streams about replicas: exec, run, cp and port-forward (``client/stream_calls.py``), and figures."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from functools import partial
 from typing import NamedTuple
 
 from ..client import stream_calls as calls
+from ..fleetd.streams.figures import ReadFigures
 from ..fleetd.streams.link import (
     Channel,
     MachineCall,
@@ -31,6 +32,7 @@ from ..spec.replica import OneOff, ReplicaSpec
 from .containers import is_alive
 from .engine import Attachment, split_frames
 from .factory import Factory
+from .figures import Meter
 from .inspection import JOINS_LABEL, RUN_LABEL, Inspection
 from .network import namespace
 
@@ -100,7 +102,8 @@ async def _attend(channel: Channel, attached: Attachment, program: _Program, siz
 class Streams:
     """The streams of one machine."""
 
-    def __init__(self, factory: Factory) -> None:
+    def __init__(self, factory: Factory, meter: Meter) -> None:
+        self._meter = meter
         self._factory, self._engine, self._containers = factory, factory.engine, factory.containers
         self._mark = os.urandom(6).hex()
         """The value of ``RUN_LABEL`` for the containers of this process."""
@@ -111,7 +114,10 @@ class Streams:
         await answer(channel, partial(self._work, channel, wanted))
 
     async def _work(self, channel: Channel, wanted: MachineCall) -> int:
-        call = calls.decode_call(wanted.name, wanted.arguments)
+        call = calls.decode_call(wanted.name, wanted.arguments, {**calls.CALLS, ReadFigures.name: ReadFigures})
+        if isinstance(call, ReadFigures):
+            await channel.send(calls.OUTPUT, calls.encode_message(self._meter.describe(call)))
+            return 0
         if isinstance(call, calls.Run):
             return await self._run(channel, call, wanted.unit, ReplicaSpec.from_json(wanted.spec))
         container = await self._find(wanted.unit, must_run=isinstance(call, (calls.Exec, calls.Forward)))

@@ -59,7 +59,7 @@ def _after(session: Session, ids: list[str], draining: bool) -> list[Machine]:
     return [known.get(one, Machine(one, "", {}))._replace(draining=draining) for one in ids]
 
 
-def drain(session: Session, arguments: list[str]) -> int:
+def drain(session: Session, arguments: list[str], program: str = "fleetctl") -> int:
     machines = _chosen(session, arguments)
     for machine in filter(session.machines().__contains__, machines):
         _name_volumes(session, machine)
@@ -72,7 +72,7 @@ def drain(session: Session, arguments: list[str]) -> int:
         return 0
     status = _wait(session, relocation)
     if status:
-        err(f"The drain stays in effect. To end it: fleetctl undrain {' '.join(arguments)}")
+        err(f"The drain stays in effect. To end it: {program} undrain {' '.join(arguments)}")
     return status
 
 

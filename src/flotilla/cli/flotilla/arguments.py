@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Callable
 from functools import cache
 from typing import Any, NoReturn
 
@@ -23,6 +24,7 @@ examples:
   flotilla ps                     where its replicas run
   flotilla logs -f web            what a service prints, from all machines
   flotilla rollback               return to the release before
+  flotilla status                 what needs attention in the whole cluster
   flotilla --cluster=prod ls      the applications of a cluster that "fleetctl cluster add" has named
 
 It reaches the cluster as fleetctl does, with the same flags and variables: see "fleetctl help"."""
@@ -58,6 +60,12 @@ def _add_common(parser: argparse.ArgumentParser, taken: str = "") -> None:
         metavar="FILE",
         help="compose file; several are merged",
     )
+    for name, value_name, text in (
+        ("env-file", "FILE", "variables for the compose file, in place of .env"),
+        ("profile", "NAME", "deploy the services of this profile too"),
+    ):
+        own = f"{'more_' * (parser.prog != 'flotilla')}{name.replace('-', '_')}"
+        parser.add_argument(f"--{name}", dest=own, action="append", default=hidden, metavar=value_name, help=text)
     parser.add_argument("-p", "--project-name", default=hidden, metavar="NAME", help="name of the application")
     for flag in CONNECTION_FLAGS:
         value: dict[str, Any] = {"action": "store_const", "const": "true"} if flag.default is False else {}
@@ -71,6 +79,19 @@ def _make_common(taken: str = "") -> Parser:
     common = Parser(prog="flotilla COMMAND", add_help=False)
     _add_common(common, taken)
     return common
+
+
+def _add_verb(verbs: Any, name: str, target: str, text: str, example: str) -> argparse.ArgumentParser:
+    """Add a verb to what ``add_subparsers`` has returned."""
+    own: argparse.ArgumentParser = verbs.add_parser(
+        name,
+        help=text,
+        description=f"{text[0].upper()}{text[1:]}.",
+        epilog=f"example:\n  flotilla {example}",
+        parents=[_make_common("f" if name == "logs" else "")],
+    )
+    own.set_defaults(target=target)
+    return own
 
 
 def _add_format(parser: argparse.ArgumentParser) -> None:
@@ -87,6 +108,7 @@ def _add_release(parser: argparse.ArgumentParser, waits: bool = True) -> None:
 
 def _add_up(parser: argparse.ArgumentParser) -> None:
     _add_release(parser)
+    parser.add_argument("--no-deps", action="store_true", help="leave the dependencies of named services as they are")
     parser.add_argument("-d", "--detach", action="store_true", help="accepted; replicas always run in the background")
     parser.add_argument(
         "--remove-orphans", action="store_true", help="accepted; services that the file lacks always go"
@@ -168,14 +190,7 @@ def _add_volume(parent: argparse.ArgumentParser) -> None:
     verbs = parent.add_subparsers(title="commands", metavar="COMMAND", dest="volume_verb", required=True)
 
     def verb(name: str, text: str, example: str, module: str = "volumes") -> argparse.ArgumentParser:
-        own = verbs.add_parser(
-            name,
-            help=text,
-            description=f"{text[0].upper()}{text[1:]}.",
-            epilog=f"example:\n  flotilla volume {example}",
-            parents=[_make_common()],
-        )
-        own.set_defaults(target=f"{module}:{name}_command")
+        own = _add_verb(verbs, name, f"{module}:{name}_command", text, f"volume {example}")
         if name != "ls":
             own.add_argument("--machine", default="", help="its machine, if several have a volume of that name")
         if name in ("rm", "cp"):
@@ -224,6 +239,54 @@ def _add_restore(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-y", "--yes", action="store_true", help="do not ask")
 
 
+def _add_secret(parent: argparse.ArgumentParser) -> None:
+    verbs = parent.add_subparsers(title="commands", metavar="COMMAND", dest="secret_verb", required=True)
+
+    def verb(name: str, text: str, example: str) -> argparse.ArgumentParser:
+        return _add_verb(verbs, name, f"secrets:{name}_command", text, f"secret {example}")
+
+    store = verb("set", "set secrets, and deploy the services that use them anew", "set --generate DB_PASSWORD")
+    store.add_argument("names", nargs="+", metavar="NAME[=VALUE]", help="a value is asked for, or read from the input")
+    source = store.add_mutually_exclusive_group()
+    source.add_argument("--generate", action="store_true", help="give a random value to those that have none")
+    source.add_argument("--from-env", action="store_true", help="take the values from the environment or .env")
+    store.add_argument("--wait", action="store_true", help="also wait until the cluster has stopped watching it")
+    _add_format(verb("ls", "list the secrets and who uses them, without their values", "ls"))
+    remove = verb("rm", "remove secrets that nothing uses, after asking", "rm OLD_TOKEN")
+    remove.add_argument("names", nargs="+", metavar="NAME")
+    remove.add_argument("-y", "--yes", action="store_true", help="do not ask")
+    verb("export", "print all values as a file of Ansible Vault, for an administrator", "export >secrets.yml")
+
+
+def _add_daily(verb: Callable[..., argparse.ArgumentParser]) -> None:
+    _add_secret(verb("secret", "secrets", "keep variables in the cluster, encrypted", "secret set SMTP_PASSWORD"))
+    verb("build", "project", "build images on a machine; the next up deploys them", "build web", services=True)
+    config = verb("config", "project", "check the compose files, and print them as they are read", "config -q")
+    config.add_argument("--format", choices=("yaml", "json"), default="yaml")
+    config.add_argument("-q", "--quiet", action="store_true", help="only check them")
+    config.add_argument("--services", action="store_true", help="only print the names of the services")
+    port = verb("port", "show", "print the address at which a port of a service is published", "port web 8000")
+    port.add_argument("service", metavar="SERVICE")
+    port.add_argument("port", type=count, metavar="PORT")
+    port.add_argument("--protocol", choices=("tcp", "udp"), default="tcp")
+    stats = verb("stats", "show", "show what services take, and how they answer", "stats web", services=True)
+    stats.add_argument("--no-stream", action="store_true", help="show it once, also on a terminal")
+    _add_format(stats)
+
+
+def _add_cluster(verb: Callable[..., argparse.ArgumentParser]) -> None:
+    _add_format(verb("status", "show", "show machines, applications, and what needs attention", "status"))
+    drain = verb("drain", "cluster", "move all replicas and volumes off machines, until undrain", "drain node-2")
+    drain.add_argument("--keep-volumes", action="store_true", help="as for a reboot: services with data stop and wait")
+    for one in (drain, verb("undrain", "cluster", "use drained machines again", "undrain node-2")):
+        one.add_argument("machines", nargs="+", metavar="MACHINE")
+    notify = verb("notify", "cluster", "try whether alarms and the heartbeat arrive", "notify --test")
+    notify.add_argument("--test", action="store_true", help="send a message and a heartbeat from one machine")
+    web = verb("web", "cluster", "show the applications in this computer's browser", "web --write")
+    web.add_argument("--no-browser", action="store_true", help="only print the address")
+    web.add_argument("--write", action="store_true", help="let the page roll back, restart and drain")
+
+
 def parser() -> Parser:
     """Return the parser. In its result, ``target`` is the module and function that run the verb."""
     main = Parser(prog="flotilla", description="Deploys and operates applications on a cluster.", epilog=_EXAMPLES)
@@ -232,14 +295,7 @@ def parser() -> Parser:
     verbs = main.add_subparsers(title="commands", metavar="COMMAND", dest="verb")
 
     def verb(name: str, module: str, text: str, example: str, services: bool = False) -> argparse.ArgumentParser:
-        own = verbs.add_parser(
-            name,
-            help=text,
-            description=f"{text[0].upper()}{text[1:]}.",
-            epilog=f"example:\n  flotilla {example}",
-            parents=[_make_common("f" if name == "logs" else "")],
-        )
-        own.set_defaults(target=f"{module}:{name.replace('-', '_')}_command")
+        own = _add_verb(verbs, name, f"{module}:{name.replace('-', '_')}_command", text, example)
         if services:
             own.add_argument("services", nargs="*", metavar="SERVICE", help="default: all")
         return own
@@ -250,6 +306,7 @@ def parser() -> Parser:
             "releases",
             "deploy the compose file as a new release, if anything has changed",
             "up -f compose.yaml --wait",
+            services=True,
         )
     )
     down = verb("down", "releases", "remove the application and its history; volumes stay", "down -v")
@@ -263,7 +320,7 @@ def parser() -> Parser:
     )
     _add_release(rollback)
     rollback.add_argument("number", nargs="?", type=count, metavar="N", help="default: the one before")
-    rollback.add_argument("--force", action="store_true", help="although a migration has run since")
+    rollback.add_argument("-y", "--yes", action="store_true", help="do not ask about migrations and secrets")
     scale = verb("scale", "releases", "change numbers of replicas, until the next up", "scale web=5")
     _add_release(scale)
     scale.add_argument("counts", nargs="+", metavar="SERVICE=N")
@@ -312,8 +369,10 @@ def parser() -> Parser:
     _add_command(run)
     verb("restart", "replicas", "restart replicas, one after the other", "restart web", services=True)
     verb("stop", "replicas", "stop replicas; they stay on their machines", "stop worker", services=True)
-    verb("start", "replicas", "start replicas that were stopped", "start worker", services=True)
+    verb("start", "replicas", "start replicas that were stopped, or run a job now", "start worker", services=True)
     verb("pull", "releases", "pull the images on all machines; the next up deploys them", "pull web", services=True)
+    _add_daily(verb)
+    _add_cluster(verb)
     completion = verb(
         "completion", "completion", "print what makes a shell complete commands, flags and services", "completion bash"
     )

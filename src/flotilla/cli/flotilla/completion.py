@@ -20,7 +20,22 @@ _flotilla() {
     COMPREPLY=($("$1" completion bash -- "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null))
 }
 complete -o default -F _flotilla flotilla"""
-_TAKE_SERVICES = ("ps", "logs", "exec", "run", "restart", "stop", "start", "pull", "scale", "port-forward")
+_TAKE_SERVICES = (
+    "up",
+    "build",
+    "stats",
+    "port",
+    "ps",
+    "logs",
+    "exec",
+    "run",
+    "restart",
+    "stop",
+    "start",
+    "pull",
+    "scale",
+    "port-forward",
+)
 
 
 def _from_cluster(before: list[str], verb: str) -> list[str]:
@@ -47,7 +62,7 @@ def candidates(words: list[str]) -> list[str]:
     verbs = next(action.choices for action in main._actions if isinstance(action, argparse._SubParsersAction))
     verb = next((word for word in before if word in verbs), "")
     own = verbs[verb] if verb else main
-    if verb in ("volume", "backup"):
+    if verb in ("volume", "backup", "secret"):
         inner = next(action.choices for action in own._actions if isinstance(action, argparse._SubParsersAction))
         if not (known := [word for word in before if word in inner]) and not last.startswith("-"):
             return [word for word in inner if word.startswith(last)]

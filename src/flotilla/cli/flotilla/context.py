@@ -64,6 +64,8 @@ class Context:
         complete_options(options, os.environ)
         self.session = Session(options)
         self.files: list[str] = [*given.get("files", ()), *given.get("more_files", ())]
+        self._env_files: list[str] = [*given.get("env_file", ()), *given.get("more_env_file", ())]
+        self._profiles: list[str] = [*given.get("profile", ()), *given.get("more_profile", ())]
         self.as_json = given.get("format") == "json"
         self._name: str = given.get("project_name", "")
 
@@ -93,31 +95,57 @@ class Context:
         """The compose files that the command line means."""
         from ...deploy.sources import Sources
 
-        return Sources(self._name, self.files or ["."])
+        chosen = {"COMPOSE_PROFILES": ",".join(self._profiles)} if self._profiles else {}
+        return Sources(self._name, self.files or ["."], variables=chosen, env_files=self._env_files)
+
+    def _list_secrets(self) -> list[str]:
+        from ...deploy.application import list_secret_names
+
+        return list_secret_names(self.cluster, self.name, getattr(self.arguments, "clone", None) or "")
 
     @cached_property
     def config(self) -> Config:
-        """The compose files, read. Raises CtlError."""
-        with _in_background(self.session.connect):  # an ssh tunnel takes as long
-            return self.sources.read_compose()
+        """The compose files, read with the secrets that the cluster has for them. Raises CtlError."""
+        from ...deploy.errors import RefusedError
+
+        secrets: list[str] = []
+        # Most applications have none, and an ssh tunnel takes as long as docker compose does.
+        try:
+            with _in_background(lambda: secrets.extend(self._list_secrets())):
+                config = self.sources.read_compose()
+        except RefusedError:
+            if not secrets:
+                raise
+        return self.sources.read_compose(secrets) if secrets else config
 
     def read_ahead(self, meanwhile: Callable[[], object]) -> Config:
         """Return :attr:`config`, and call a function while ssh and docker compose work for it. Raises CtlError."""
         with _in_background(meanwhile):
             return self.config
 
+    def read_with_profiles(self, services: Sequence[str]) -> Config:
+        """Return :attr:`config` with these services, whatever their profiles, as docker compose does."""
+        config = self.config
+        missing = (name for name in services if name not in config.model["services"])
+        if more := [str(one) for name in missing for one in config.source.entries(name, "profiles")]:
+            self._profiles = [*(self._profiles or filter(None, [os.environ.get("COMPOSE_PROFILES")])), *more]
+            del self.config
+        return self.config
+
     def _ask_compose_for_name(self) -> str:
         from ...deploy.errors import RefusedError
 
         try:
-            return self.config.name
+            return self.sources.read_name()
         except RefusedError as error:
             raise CtlError(f"{'; '.join(error.errors)}; or name the application with -p, from 'flotilla ls'") from None
 
     @cached_property
     def name(self) -> str:
         """The name of the application: that of -p, or the one that docker compose gives to the files."""
-        name = self._name or find_plain_name(self.files or ["."]) or self._ask_compose_for_name()
+        name = (
+            self._name or (not self._env_files and find_plain_name(self.files or ["."])) or self._ask_compose_for_name()
+        )
         if not APPLICATION_NAME.fullmatch(name):
             what = "--project-name" if self._name else "the name of the compose project"
             raise UsageError(f'{what} is "{name}": use up to 64 letters, digits, ".", "_" and "-"')

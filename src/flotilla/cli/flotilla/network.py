@@ -19,9 +19,9 @@ from ...common.machine_calls import ListPorts, ReportNetwork
 from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.network import BRIDGE, READY, RESOLVER_PORT, STARTING, UNHEALTHY, NetworkService, names_for
 from ...common.releases import ClusterState
-from ...deploy.addresses import SAMPLE
 from ...deploy.follow import explain_unreached, find_unreached
 from ...deploy.reachability import connect
+from ...plan.addresses import SAMPLE
 from ..fleetctl.table import render, to_json
 from .context import Context
 

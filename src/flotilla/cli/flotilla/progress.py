@@ -8,6 +8,7 @@ from __future__ import annotations
 import shutil
 import sys
 import time
+from collections.abc import Callable, Sequence
 
 from ...client.service_names import short_name
 from ...client.session import err, tell
@@ -20,7 +21,19 @@ QUIET_SECONDS = 10.0  # after which a log is told what a service waits for
 
 
 class Messages(Observer):
-    """Writes notes and warnings to standard error, and nothing to standard output, which is for JSON."""
+    """Writes notes and warnings to standard error, and nothing to standard output, which is for JSON.
+
+    :param ask: raises CtlError unless the user agrees to a question
+    """
+
+    def __init__(self, ask: Callable[[str], None] | None = None) -> None:
+        self._ask = ask
+
+    def confirm(self, questions: Sequence[str]) -> None:
+        if self._ask is None:
+            return super().confirm(questions)
+        err("\n".join(questions))
+        return self._ask("Roll back?")
 
     def note(self, text: str) -> None:
         err(text)
@@ -35,7 +48,8 @@ class Progress(Messages):
 
     wants_progress = True
 
-    def __init__(self, application: str, options: Options) -> None:
+    def __init__(self, application: str, options: Options, ask: Callable[[str], None] | None = None) -> None:
+        super().__init__(ask)
         self._application, self._options = application, options
         self._is_live = sys.stdout.isatty()
         self._plan = ReleasePlan()

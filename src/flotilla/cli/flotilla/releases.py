@@ -8,6 +8,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 from dataclasses import asdict
+from functools import partial
 
 from ...client.errors import CtlError, UsageError
 from ...client.session import err, out
@@ -34,9 +35,9 @@ def _options(context: Context) -> Options:
 
 def _release(context: Context, run: Callable[[Observer], Outcome]) -> Outcome:
     """Run a command that may make a release, with the output that the flags ask for."""
-    name, options = context.name, _options(context)
+    name, options, ask = context.name, _options(context), partial(confirm, context)
     try:
-        outcome = run(Messages() if context.as_json else Progress(name, options))
+        outcome = run(Messages(ask) if context.as_json else Progress(name, options, ask))
     except KeyboardInterrupt:
         err(f"\nIf a release was submitted, the cluster finishes it or rolls it back: see 'flotilla -p {name} history'")
         raise
@@ -62,13 +63,14 @@ def _release(context: Context, run: Callable[[Observer], Outcome]) -> Outcome:
             )
         )
     elif not outcome.plan.release.removes:
-        out("\n".join([*outcome.other_changes, *(one.message for one in verdicts), _verdict(name, outcome)]))
+        out("\n".join([*outcome.other_changes, *(one.message for one in verdicts), describe_outcome(name, outcome)]))
     for text in list_advice(verdicts):
         err(f"warning: {text}")
     return outcome
 
 
-def _verdict(name: str, outcome: Outcome) -> str:
+def describe_outcome(name: str, outcome: Outcome) -> str:
+    """Return the sentence with which a command that may make a release ends."""
     status, current = outcome.status, outcome.before.application.current
     if status is None:
         return f"{name} is up to date{f' at release {current.number}' if current else ''}."
@@ -111,8 +113,11 @@ def up_command(context: Context) -> int:
         allow_downtime=given.allow_downtime,
         builder=lambda build, machine: stream_build(context.session.client, build, machine),
         clone=_read_clone(context),
+        only=given.services,
+        with_dependencies=not given.no_deps,
     )
-    application = Application(context.sources, context.config)
+    config = context.read_with_profiles(given.services)
+    application = Application(context.sources, config)
     outcome = _release(context, lambda observer: apply(application, context.cluster, options, observer))
     if note := outcome.describe_clone():
         err(note)
@@ -165,9 +170,7 @@ def rollback_command(context: Context) -> int:
         raise UsageError("releases are counted from 1: choose one from 'flotilla history', or give no number")
     _release(
         context,
-        lambda observer: operations.roll_back(
-            cluster, state, given.number or 0, given.force, _options(context), observer
-        ),
+        lambda observer: operations.roll_back(cluster, state, given.number or 0, _options(context), observer),
     )
     return 0
 

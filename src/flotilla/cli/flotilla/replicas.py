@@ -7,15 +7,17 @@ from __future__ import annotations
 
 import contextlib
 import io
+import time
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 
-from ...client.errors import CtlError
-from ...client.service_names import short_name
-from ...client.session import out
+from ...client.errors import CtlError, UsageError
+from ...client.overview import SUCCEEDED, ReplicaView
+from ...client.service_names import name_replica, short_name
+from ...client.session import err, out
 from ...common.releases import StoredUnit
 from ...common.unit.file import runs_once
-from ...common.unit.name import is_template
+from ...common.unit.name import is_template, name_timer
 from ...common.unit.progress import Goal
 from ...deploy.follow import await_network
 from ...plan.ordering import group_by_level
@@ -25,6 +27,10 @@ from ...spec.service import Service
 from ..fleetctl import change, restart
 from ..fleetctl.commands import COMMANDS
 from .context import Context
+from .show import describe_run, fetch_application
+
+#: Seconds in which the end of a run is in etcd.
+RECORD_SECONDS = 10.0
 
 
 def _read_services(context: Context) -> Sequence[Service]:
@@ -90,7 +96,7 @@ def restart_command(context: Context) -> int:
     services = _with_guests(context, named)
     stopped, running = (_long_running(context, services, state) for state in ("loaded", "launched"))
     if not stopped and not running:
-        raise CtlError("nothing of that runs all the time: run a job with 'flotilla run'")
+        raise CtlError("nothing of that runs all the time: run a job with 'flotilla start'")
     own = [unit for unit in running if unit.service in named]
     chosen = [unit for unit in own if unit.claims.container] or ([] if stopped else own)
     if status := _start(context, stopped):
@@ -116,12 +122,51 @@ def stop_command(context: Context) -> int:
     return status
 
 
+def _list_scheduled(context: Context, services: Collection[str]) -> list[StoredUnit]:
+    """Return the jobs among these services whose schedules have not been stopped."""
+    timers = {unit.name for unit in context.state.own_units if unit.state == "launched"}
+    own = (unit for unit in context.state.own_units if unit.service in services and unit.claims.container)
+    return [unit for unit in own if name_timer(unit.name) in timers]
+
+
+def _list_runs(context: Context, unit: StoredUnit) -> dict[str, ReplicaView]:
+    return {one.machine: one for one in fetch_application(context).replicas if one.unit == unit.name}
+
+
+def _run_job(context: Context, unit: StoredUnit) -> int:
+    """Run a job on each of its machines up to its end, and return 0 if the cluster has recorded a success."""
+    name, status = name_replica(unit), 0
+    if not unit.replicas:
+        raise CtlError(f"job {name} has no machine: {unit.reason or 'see flotilla ps'}")
+    for replica in unit.replicas:
+        host = context.state.machine_name(replica.machine)
+        before = _list_runs(context, unit)[host]
+        err(
+            f"{name} {'is running already' if before.state == 'running' else 'runs'} on {host}; Ctrl-C does not stop it"
+        )
+        said, end = context.cluster.run_job(unit.name, replica.machine), time.monotonic() + RECORD_SECONDS
+        while (after := _list_runs(context, unit).get(host, before)).state == "running" or after == before:
+            if time.monotonic() > end:
+                raise CtlError(f"{name} has no new result: {said or f'see flotilla logs {name}'}")
+            time.sleep(0.1)
+        is_good = after.last_run is not None and after.last_run.result == SUCCEEDED
+        out(f"{name} {describe_run(after)}{'' if is_good else f': see flotilla logs {name}'}")
+        status = status or int(not is_good)
+    return status
+
+
 def start_command(context: Context) -> int:
     context.set_flags(COMMANDS["start"].flags)
     named = context.services(context.arguments.services)
+    if context.arguments.services and (jobs := _list_scheduled(context, named)):
+        if len(jobs) < len(named):
+            raise UsageError("some of these are jobs, which run to their end: start them by a command of their own")
+        return max(_run_job(context, unit) for unit in jobs)
     services = _with_guests(context, _with_dependencies(context, named))
     if not any(_long_running(context, named, one) for one in ("loaded", "launched")):
-        raise CtlError("nothing of that has a replica to start: see 'flotilla scale', or for a job 'flotilla run'")
+        raise CtlError(
+            "nothing of that has a replica to start: see 'flotilla scale', or for a migration 'flotilla run'"
+        )
     down = [unit for unit in _long_running(context, services, "launched") if not unit.up or _list_ended(unit)]
     units = [*_long_running(context, services, "loaded"), *down]
     status = _start(context, units)

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The commands that only show: ps, ls and history."""
+"""The commands that only show: ps, stats, port, status, ls and history."""
 
 from __future__ import annotations
 
@@ -9,73 +9,185 @@ import sys
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
+from typing import TypeVar
+from urllib.parse import urlencode
 
-from ...client.service_names import short_name
-from ...client.session import out
-from ...common.releases import ReleaseStatus, Replica, StoredUnit
-from ...common.unit.name import is_template
-from ...common.unit.progress import FAILED, LOOPING, REFUSED, STARTING, UP, standing
-from ...common.volumes import time_text
+from ...client.errors import CtlError
+from ...client.overview import FAILED, ApplicationView, Figures, Overview, ReplicaView, Usage
+from ...client.service_names import explain_unknown, short_name
+from ...client.session import err, out
+from ...common import codec
+from ...common.unit.api import error_message
 from ..fleetctl.table import render, to_json
 from .context import Context
 
-_STATES = {UP: "running", STARTING: "starting", LOOPING: "restarting", FAILED: "failed", REFUSED: "failed"}
+T = TypeVar("T")
+
+_SECONDS = 30.0
+#: The states in which a replica needs nobody.
+_WELL = ("running", "completed", "scheduled", "exited", "stopped")
 
 
 def print_records(context: Context, records: Sequence[Mapping[str, object]], rows: Sequence[Sequence[object]]) -> None:
     """Print records as JSON, or else the rows, of which the first has the headings."""
-    sys.stdout.write(
-        to_json(records) if context.as_json else render([[str(cell or "-") for cell in row] for row in rows])
-    )
+    sys.stdout.write(to_json(records) if context.as_json else format_rows(rows))
 
 
-def _state(unit: StoredUnit, replica: Replica) -> str:
-    is_due = not unit.up and len(unit.replicas) <= 1  # a global unit is not up while any of its replicas is not
-    ended = "stopped" if unit.state != "launched" else "waiting" if is_due else "completed"
-    if not replica.machine:
-        return ended
-    if replica.active == "deactivating" or replica.sub == "exited":
-        return "exited" if replica.sub == "exited" else "stopping"
-    if replica.outdated and replica.active in ("active", "reloading"):
-        return "outdated"  # it does not run the image beside which it is listed
-    if replica.last_error:  # a back-off is part of the next start
-        return _STATES[LOOPING]
-    return _STATES.get(standing(replica.active, replica.sub, replica.error), ended)
+def format_rows(rows: Sequence[Sequence[object]]) -> str:
+    return render([[str(cell or "-") for cell in row] for row in rows])
+
+
+def format_minute(moment: float) -> str:
+    """Return seconds since the epoch in the local time zone; "" for 0."""
+    return time.strftime("%Y-%m-%d %H:%M", time.localtime(moment)) if moment else ""
+
+
+def _fetch(context: Context, kind: type[T], path: str, query: Sequence[tuple[str, str]] = ()) -> T:
+    """Return an answer of the API. It does without ``Context.cluster``, which takes longer to load than to ask."""
+    status, body = context.session.client.exchange_within("GET", f"{path}?{urlencode(query)}", None, _SECONDS)
+    if status >= 300:
+        raise CtlError(error_message(body) or f"fleetd answered {status} without a reason; its log may say why")
+    try:
+        return codec.decode(kind, body)
+    except ValueError as error:
+        raise CtlError(f"what answers is not fleet's API: {error}") from None
+
+
+def fetch_application(context: Context, with_addresses: bool = False) -> ApplicationView:
+    """Return the application that the command line means. Raises CtlError."""
+    query = [("application", context.name), *[("addresses", "1")] * with_addresses]
+    return _fetch(context, Overview, "/overview", query).applications[0]
+
+
+def _choose(application: ApplicationView, words: Sequence[str]) -> list[str]:
+    known = list(dict.fromkeys(one.service for one in application.replicas))
+    names = [word.lower() if word.lower() in known else short_name(application.name, word) for word in words]
+    for word, name in zip(words, names, strict=True):
+        if name not in known:
+            raise CtlError(explain_unknown(application.name, word, known))
+    return names or known
+
+
+def describe_run(replica: ReplicaView) -> str:
+    """Return how the last run of a job has gone, or ""."""
+    if (run := replica.last_run) is None:
+        return ""
+    return f"{run.result}{f' ({run.status})' * (run.result == FAILED)}, {format_minute(run.began)}"
 
 
 def ps_command(context: Context) -> int:
-    state, services = context.state, context.services(context.arguments.services)
-    records = [
-        {
-            "service": short_name(context.name, unit.service),
-            "unit": unit.name,
-            "machine": state.machine_name(replica.machine),
-            "state": _state(unit, replica),
-            "image": unit.claims.image,
-            "reason": replica.error or replica.last_error or ("" if unit.up else unit.reason),
-        }
-        for unit in state.own_units
-        if unit.service in services and not is_template(unit.name)
-        # timers and proxies are of interest only when something is wrong with them
-        if unit.claims.container or not unit.up
-        for replica in sorted(unit.replicas, key=lambda one: state.machine_name(one.machine)) or [Replica("")]
-    ]
-    columns = [
-        "service",
-        "unit",
-        "machine",
-        "state",
-        "image",
-        *(["reason"] if any(one["reason"] for one in records) else []),
-    ]
-    print_records(
-        context, records, [[name.upper() for name in columns], *([one[name] for name in columns] for one in records)]
-    )
+    application = fetch_application(context)
+    services = _choose(application, context.arguments.services)
+    replicas = [one for one in application.replicas if one.service in services]
+    columns = {
+        "NAME": [one.name for one in replicas],
+        "MACHINE": [one.machine for one in replicas],
+        "STATE": [one.state for one in replicas],
+        "IMAGE": [one.image for one in replicas],
+    }
+    if any(one.schedule for one in replicas):
+        columns["LAST RUN"] = [*map(describe_run, replicas)]
+        columns["NEXT RUN"] = [format_minute(one.next_run) for one in replicas]
+    if any(one.reason for one in replicas):
+        columns["REASON"] = [one.reason for one in replicas]
+    print_records(context, [*map(asdict, replicas)], [[*columns], *zip(*columns.values(), strict=True)])
     return 0
 
 
-def _when(status: ReleaseStatus) -> str:
-    return time.strftime("%Y-%m-%d %H:%M", time.localtime(status.created))
+def _format_usage(usage: Usage) -> list[str]:
+    from ...common.volumes import size_text
+
+    of_requests = (
+        [f"{usage.errors / usage.requests:.1%}", f"{usage.latency / usage.requests * 1000:.0f} ms"]
+        if usage.requests
+        else ["", ""]
+    )
+    memory = size_text(int(usage.memory)) if usage.memory else ""
+    return [f"{usage.cpu:.1%}", memory, f"{usage.restarts:.0f}", f"{usage.requests:.0f}", *of_requests]
+
+
+def _show_stats(context: Context, prefix: str = "") -> int:
+    query = [("service", word) for word in context.arguments.services]
+    figures = _fetch(context, Figures, f"/applications/{context.name}/figures", query)
+    headings = ["SERVICE", "CPU", "MEMORY", "RESTARTS/DAY", "REQUESTS/MIN", "5XX", "LATENCY"]
+    sys.stdout.write(prefix)
+    print_records(
+        context,
+        [{"service": name, **one.now._asdict()} for name, one in figures.services.items()],
+        [headings, *([name, *_format_usage(one.now)] for name, one in figures.services.items())],
+    )
+    for text in figures.silent:
+        err(text)
+    sys.stdout.flush()
+    return int(bool(figures.silent))
+
+
+def stats_command(context: Context) -> int:
+    if context.arguments.no_stream or context.as_json or not sys.stdout.isatty():
+        return _show_stats(context)
+    while True:
+        _show_stats(context, "\x1b[H\x1b[2J")
+        time.sleep(5)  # as often as machines measure
+
+
+def port_command(context: Context) -> int:
+    given, application = context.arguments, fetch_application(context, with_addresses=True)
+    (service,) = _choose(application, [given.service])
+    own = [one for one in application.addresses if one.service == service]
+    found = [one for one in own if one.protocol == given.protocol and 0 <= given.port - one.target < one.count]
+    if not found:
+        published = ", ".join(dict.fromkeys(f"{one.target}/{one.protocol}" for one in own)) or "none"
+        hint = f"reach it with 'flotilla port-forward {given.service} {given.port}'"
+        raise CtlError(f"{service} publishes no port {given.port}/{given.protocol} (it has: {published}): {hint}")
+    places = ((f"[{one.host}]" if ":" in one.host else one.host, one.port + given.port - one.target) for one in found)
+    out("\n".join(dict.fromkeys(f"{host}:{port}" for host, port in places)))
+    return 0
+
+
+def _summarise(application: ApplicationView) -> list[object]:
+    release = application.releases[0]
+    services = [one for one in application.replicas if not one.schedule and one.state != "completed"]
+    running = f"{sum(one.state == 'running' for one in services)}/{len(services)}"
+    return [application.name, running, release.number, release.state, format_minute(release.created)]
+
+
+def status_command(context: Context) -> int:
+    """Exit with 1 if anything needs attention. Notices come first, as a machine has them without a quorum too."""
+    attention = [str(one["text"]) for one in context.session.client.notices()]
+    try:
+        overview = _fetch(context, Overview, "/overview")
+    except CtlError as error:
+        overview, attention = Overview(), [*attention, f"the cluster does not answer: {error}"]
+    # a notice comes only when a problem has lasted
+    told = " ".join(attention)
+    attention += [
+        f"machine {one.name} is {one.state}"
+        for one in overview.machines
+        if one.state in ("gone", "faulty") and one.name not in told
+    ]
+    attention += [
+        f"etcd {url} does not answer" for url, answers in overview.etcd.items() if not answers and url not in told
+    ]
+    attention += [
+        f"{one.name} of {application.name} is {one.state}{f': {one.reason}' * bool(one.reason)}"
+        for application in overview.applications
+        for one in application.replicas
+        if one.state not in _WELL and application.releases[0].state not in ("deploying", "rolling-back")
+    ]
+    if context.as_json:
+        sys.stdout.write(to_json({**asdict(overview), "attention": attention}))
+        return int(bool(attention))
+    machines = [[one.name, one.address, one.state, str(one.replicas)] for one in overview.machines]
+    if machines:
+        out(format_rows([["MACHINE", "ADDRESS", "STATE", "REPLICAS"], *machines]))
+    if overview.applications:
+        out(
+            format_rows(
+                [["APPLICATION", "RUNNING", "RELEASE", "STATE", "CREATED"], *map(_summarise, overview.applications)]
+            )
+        )
+    out("\n- ".join(["Needs attention:", *attention]) if attention else "Nothing needs attention.")
+    return int(bool(attention))
 
 
 def ls_command(context: Context) -> int:
@@ -94,10 +206,13 @@ def ls_command(context: Context) -> int:
         for one in summaries
     ]
     rows = [
-        [one.name, f"{one.up}/{one.units}", one.latest.number, one.latest.state, _when(one.latest)] for one in summaries
+        [one.name, f"{one.up}/{one.units}", one.latest.number, one.latest.state, format_minute(one.latest.created)]
+        for one in summaries
     ]
-    rows.insert(0, ["NAME", "UNITS UP", "RELEASE", "STATE", "CREATED"])
+    rows.insert(0, ["NAME", "UP", "RELEASE", "STATE", "CREATED"])
     if any(one.clone_of for one in summaries):
+        from ...common.volumes import time_text
+
         clones = (one.clone_of + f", until {time_text(one.expires)}" * bool(one.expires) for one in summaries)
         rows = [[*row, cell] for row, cell in zip(rows, ["CLONE OF", *clones], strict=True)]
     print_records(context, records, rows)
@@ -117,7 +232,7 @@ def history_command(context: Context) -> int:
         [
             f"{one.number}{' *' * (one == history.current)}",
             one.state,
-            _when(one),
+            format_minute(one.created),
             one.author,
             one.commit[:8] + one.commit[40:],
             one.summary(history.name),

@@ -67,7 +67,7 @@ NO_TLS = (
 _READS = ("GET", "HEAD", "OPTIONS")
 _OPERATORS_RESOURCES = (
     *("unit", "restart", "files", "plan", "releases", "release", "machine-requests"),
-    *("volume", "inventory", "operations", "secrets"),
+    *("volume", "inventory", "operations", "secrets", "test-alarm"),
 )
 """What operators may change: units, applications, their files and volumes. Machines and moves are for admins."""
 

@@ -7,7 +7,7 @@ Where it differs from upstream on purpose is listed in ``tests/fleet/test_contra
 ``Unit.reason`` (why a wanted unit is not placed), ``namePrefix`` and ``withReason`` of ``/units``,
 ``GET /fleet/v1/events``, what a machine says of a unit (``/units/NAME/status``, ``journal``, ``restart``),
 ``/machines/ID/drain``, ``usage`` and ``volumes``, ``/rebalance``, ``/announcements``, ``/notices``, ``/files``,
-``/backups``, ``/inventory``, ``/operations``, ``/streams``,
+``/backups``, ``/inventory``, ``/operations``, ``/streams``, ``/overview``, ``/job-runs``, ``/test-alarm``,
 ``/applications``, ``/images``, ``/machine-requests``, ``/volumes``, ``/volume-moves``,
 ``/version``, and roles over TCP. ``GET /records`` is for the page of ``fleetctl web``.
 """
@@ -31,6 +31,7 @@ from ..cluster.files import FileStore
 from ..cluster.model import RecordError
 from ..cluster.services import ServiceRegistry
 from ..engine.notices import Notice
+from ..host import supervisor_client
 from ..runtime.metrics import CONTENT_TYPE as METRICS_TYPE
 from ..runtime.metrics import Metrics
 from . import viewer
@@ -41,9 +42,11 @@ from .connections import CONNECTION, Connections, Listener
 from .files import Files
 from .handlers import BODY_MAX, Handlers
 from .logs import Logs
+from .overview import Overviews
 from .registry import Registry
 from .secrets import SecretHandlers
 from .streams import Streams
+from .this_machine import ThisMachine, render_figures
 from .volumes import Volumes
 from .websockets import WebSockets
 
@@ -147,10 +150,10 @@ async def _on_prepare(_request: web.Request, response: web.StreamResponse) -> No
 
 
 def _routes(
-    units: Handlers, streams: Streams, files: Files, apps: Applications, volumes: Volumes
+    units: Handlers, streams: Streams, files: Files, apps: Applications, volumes: Volumes, here: ThisMachine
 ) -> dict[str, Handler]:
     logs, sockets = Logs(units.registry, apps, streams.hub), WebSockets(units.registry, apps)
-    secrets = SecretHandlers(apps)
+    secrets, overviews = SecretHandlers(apps), Overviews(units.registry, apps)
     return {
         "": _nothing,
         "/units": _resource("units", GET=units.list_units),
@@ -161,6 +164,11 @@ def _routes(
         "/units/{name}/status": _resource("status", GET=units.get_status),
         "/units/{name}/journal": _resource("journal", GET=units.get_journal),
         "/units/{name}/restart": _resource("restart", POST=units.post_restart),
+        "/units/{name}/start": _resource("restart", POST=units.post_start),
+        "/job-runs": _resource("job-runs", POST=here.post_job_run),
+        "/test-alarm": _resource("test-alarm", POST=here.post_test_alarm),
+        "/overview": _resource("overview", GET=overviews.get),
+        "/applications/{name}/figures": _resource("figures", GET=overviews.get_figures),
         "/machines/{machine}/drain": _resource("drain", POST=units.set_drain, DELETE=units.set_drain),
         "/machines/{machine}/usage": _resource("usage", GET=units.get_usage),
         "/machines/{machine}/volumes": _resource("volumes", GET=units.get_volumes),
@@ -203,6 +211,7 @@ def make_app(
     services: ServiceRegistry | None = None,
     notices: Callable[[], Sequence[Notice]] = tuple,
     files: FileStore | None = None,
+    here: ThisMachine | None = None,
 ) -> web.Application:
     """The API over ``registry`` as an aiohttp application.
 
@@ -234,7 +243,8 @@ def make_app(
             return response
 
     async def get_metrics(_request: web.Request) -> web.Response:
-        return web.Response(body=shown.render().encode(), headers={hdrs.CONTENT_TYPE: METRICS_TYPE})
+        text = shown.render() + (render_figures(await supervisor_client.read_figures()) if here else "")
+        return web.Response(body=text.encode(), headers={hdrs.CONTENT_TYPE: METRICS_TYPE})
 
     app = web.Application(middlewares=[answer], client_max_size=BODY_MAX)
     streams = Streams(registry, services)
@@ -246,6 +256,7 @@ def make_app(
         Files(files),
         Applications(registry, files),
         Volumes(registry),
+        here or ThisMachine(),
     )
     for prefix in PREFIXES:
         for path, handler in routes.items():

@@ -185,6 +185,14 @@ class Handlers:
         CONNECTION.get().what = f"unit={quote(name)}"
         return await self._execute(request, Request("restart", name))
 
+    async def post_start(self, request: web.Request) -> web.StreamResponse:
+        """Run a job now, unless it is running, and answer when its run has ended."""
+        name = request.match_info["name"]
+        CONNECTION.get().what = f"unit={quote(name)}"
+        if (view := await self.registry.unit_view(name)) and not view.unit.is_job:
+            raise ApiError(409, f"unit {quote(name)} is no job: give it the desired state launched")
+        return await self._execute(request, Request("start", name))
+
     async def get_volumes(self, request: web.Request) -> web.StreamResponse:
         """The volumes of a machine that have no backup, for who wants to drain it."""
         machine = await self._present(request.match_info["machine"])

@@ -79,7 +79,7 @@ _MACHINE = _record(
     faults=_each(_hide),
 )
 _RELEASE = _record(
-    "number state created author commit rollback_to monitor migrations seen summary",
+    "number state created author commit rollback_to monitor migrations seen ended summary",
     changes=_record("service action detail"),
     progress=_record("service done machines", detail=_hide),
     message=_hide,
@@ -126,10 +126,28 @@ RESOURCES: dict[str, Filter | None] = {
     "applications": _record(applications=_record("name up units clone_of expires", latest=_RELEASE)),
     "discovery": None,
     "events": _record("kind name machine revision deleted"),
+    "figures": _record(
+        services=_each(_record("now total", day=_each(_show))), silent=lambda texts: [*map(_hide, texts)]
+    ),
     "logs": None,
     "machines": _record("nextPageToken", machines=_MACHINE),
     "metrics": None,
     "notices": _record(notices=_keep_of_notices),
+    "overview": _record(
+        applications=_record(
+            "name backup standby has_data clone_of",
+            releases=_record("number state created author commit summary is_current", message=_hide),
+            replicas=_record(
+                "name service unit state machine image next_run",
+                reason=_hide,
+                schedule=_show,
+                last_run=_record("result began ended status machine"),
+            ),
+            addresses=_record("service url host port target protocol count"),
+        ),
+        machines=_record("id name address state replicas"),
+        etcd=_each(_show),
+    ),
     "records": _keep_of_records,
     "releases": _HISTORY,
     "state": _STATE,

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from ...common.config import DEFAULT_PREFIX
 
 #: Kinds of keys that name a machine and then something of it.
-OF_MACHINES = ("assign", "state", "metadata", "volume", "found", "snapshot", "cut")
+OF_MACHINES = ("assign", "state", "metadata", "volume", "found", "snapshot", "cut", "job")
 
 
 @dataclass(frozen=True)
@@ -65,6 +65,9 @@ class Keys:
 
     def cut(self, machine: str, name: str) -> str:
         return f"{self.prefix}cut/{machine}/{name}"
+
+    def job(self, machine: str, name: str) -> str:
+        return f"{self.prefix}job/{machine}/{name}"
 
     def request(self, machine: str, number: str = "") -> str:
         return f"{self.prefix}ask/{machine}/{number}"

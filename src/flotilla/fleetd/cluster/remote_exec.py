@@ -61,6 +61,7 @@ OUTPUTS = (
     *("short", "short-iso", "short-precise", "short-monotonic", "short-unix"),
     *("cat", "json", "verbose", "export", "with-unit"),
 )
+_STARTS = ("restart", "start")
 LEASE_SECONDS = 15
 CHUNK = 256 * 1024  # bytes of text in one answer; etcd takes requests of 1.5 MiB
 FIRST_ANSWER_SECONDS = 10.0
@@ -70,7 +71,7 @@ USAGE_BURST, USAGE_RATE = 16 * 2**20, 16 * 1024
 
 @dataclass(frozen=True)
 class Request:
-    """``what`` is status, journal, restart, or usage, volumes or machine, which name no unit.
+    """``what`` is status, journal, restart, start, or usage, volumes or machine, which name no unit.
 
     For machine, ``body`` is a :class:`~..common.machine_requests.MachineRequest` in JSON.
 
@@ -143,6 +144,8 @@ def command(request: Request, service: str = "") -> list[str]:
         return ["systemctl", "status", "--full", "--no-pager", "--", service or request.unit]
     if request.what == "restart":
         return restart_command(request.unit, service or request.unit)
+    if request.what == "start":  # it joins a run that has begun, and ends with it
+        return ["systemctl", "start", "--", service or request.unit]
     if request.what != "journal":
         raise RequestError(f"a machine cannot be asked for {request.what!r}; allowed are status, journal and restart")
     if request.output not in OUTPUTS:
@@ -242,7 +245,7 @@ class Executor:
         # the client that gets no last piece reports that
         with suppress(e.EtcdError):
             count = 0
-            if request.what == "restart":
+            if request.what in _STARTS:
                 # May take long: an empty piece tells at once that the machine is there.
                 await self._put(number, count, Answer(""), lease)
                 count = 1
@@ -262,7 +265,7 @@ class Executor:
         return self._of_unit(request)
 
     async def _of_unit(self, request: Request) -> AsyncGenerator[Answer, None]:
-        if request.what == "restart" and self.before_restart and (why := await self.before_restart(request.unit)):
+        if request.what in _STARTS and self.before_restart and (why := await self.before_restart(request.unit)):
             yield Answer(f"{why}\n", 1)
             return
         service = self._services().get(request.unit) or service_of(request.unit)  # parts are not among them

@@ -14,6 +14,7 @@ from ... import etcd as e
 from ...common.protection import Protection
 from ...common.releases import Application
 from ...common.volumes import StoredSnapshot, Volume
+from ..cluster.jobs import JobRecord
 from ..cluster.keys import OF_MACHINES, Keys
 from ..cluster.model import (
     Assignment,
@@ -67,6 +68,7 @@ class Image:
         self.snapshots: dict[tuple[str, str], StoredSnapshot] = {}
         self.cuts: dict[tuple[str, str], str] = {}
         """When a machine has stopped a job in the middle of a run, as text."""
+        self.jobs: dict[tuple[str, str], JobRecord] = {}
         self.applications: dict[str, Application] = {}
         self.places: dict[str, dict[str, str]] = {}
         """Below "" what machines are called that are missed when they are gone."""
@@ -88,6 +90,7 @@ class Image:
             "volume": self.volumes,
             "snapshot": self.snapshots,
             "cut": self.cuts,
+            "job": self.jobs,
             "application": self.applications,
             "notices": self.places,
         }
@@ -201,8 +204,8 @@ def _decode(kind: str, machine: str, name: str, kv: e.KV) -> object:
         return decode_volume(kv.key, machine, name, kv.value)
     if kind in ("application", "snapshot", "protection"):
         return _decode_of_application(kind, machine, name, kv)
-    if kind == "notices":
-        return decode_places(kv.key, kv.value)
+    if kind in ("notices", "job"):
+        return decode_places(kv.key, kv.value) if kind == "notices" else decode_record(JobRecord, kv.key, kv.value)
     return kv.value.decode("utf-8", "replace")
 
 

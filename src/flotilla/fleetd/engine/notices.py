@@ -15,8 +15,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, NamedTuple
 
+from ...client.service_names import short_name
 from ...common.protection import CHECK, COMMITTED, MIGRATE, RESTORE, VERIFY
-from ...common.releases import ROLLED_BACK
+from ...common.releases import ROLLED_BACK, ReleaseStatus
 from ...common.reserved_ports import VRRP_GROUP
 from ...common.unit.faults import SYSTEMD
 from ...common.unit.file import runs_once
@@ -25,7 +26,7 @@ from ...common.volumes import BACKUP, UNCHECKED, StoredSnapshot, VolumeIndex, ad
 from ..cluster.model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
 from .image import Image
 
-KINDS = ("command", "etcd", "machine", "release", "unit")
+KINDS = ("command", "etcd", "job", "machine", "release", "unit")
 
 SOON = 60.0
 LATER = 600.0
@@ -34,9 +35,12 @@ OVER = 90.0
 """Seconds after which a problem that is not seen any more is over: a fleetd that restarts has no warnings for a while,
 and a unit that ends again and again is up in between."""
 BACKUP_GRACE = 1800.0  # seconds after its time, beside those that the last one took, at which a backup is overdue
+FAILURES_TOLD = 86400  # seconds after which a failed release is no news
 MOST = 100  # notices in the list: it is one value in etcd
 MOST_SHOWN = 5  # at a login
 MOST_TOLD = 16 * 1024  # characters for the command: the kernel takes 128 KiB in one word
+
+_RELEASE = re.compile(r"release \S+ [0-9]+")  # the key of a failed release's notice
 
 
 @dataclass(frozen=True)
@@ -76,6 +80,8 @@ class Record:
     """What the command was told of and not yet that it is over: texts by key."""
     etcd: Mapping[str, bool] = field(default_factory=dict)
     """Every member of etcd, and whether it answers."""
+    failures: Mapping[str, str] = field(default_factory=dict)
+    """For each application, the token of the last failed release that the command was told of."""
 
 
 def encode(record: Record) -> str:
@@ -83,6 +89,7 @@ def encode(record: Record) -> str:
     return json.dumps(
         {
             "etcd": dict(record.etcd),
+            **({"failures": dict(record.failures)} if record.failures else {}),
             "machines": dict(record.machines),
             "notices": notices,
             "told": dict(record.told),
@@ -108,7 +115,9 @@ def decode(text: bytes | str) -> Record:
             for one in value["notices"]
         )
         answering = {url: answers is True for url, answers in value.get("etcd", {}).items()}
-        return Record(notices, _texts(value["machines"]), _texts(value["told"]), answering)
+        return Record(
+            notices, _texts(value["machines"]), _texts(value["told"]), answering, _texts(value.get("failures", {}))
+        )
     except (ValueError, KeyError, TypeError, AttributeError):
         return Record()
 
@@ -224,7 +233,9 @@ def of_units(image: Image) -> Iterator[Notice]:
         problems: list[Notice] = []
         is_wanted = wanted is not None and wanted.desired != INACTIVE
         is_meant = wanted is not None and (wanted.is_global or image.targets.get(name, Target()).machine == machine_id)
-        if state and wanted and is_wanted and is_meant:
+        # a job's runs have notices of their own
+        has_run = wanted is not None and wanted.is_job and wanted.desired == LOADED and state and not state.error
+        if state and wanted and is_wanted and is_meant and not has_run:
             # A unit that fails on one machine after the other is one problem.
             subject = f"{name} {machine_id}" if wanted.is_global else name
             starts = state.active == "activating" and not runs_once(wanted.options)
@@ -259,27 +270,48 @@ def _due(assigned: Assignment | None, state: UnitState | None) -> str:
     return "starting" if state.job != assigned.desired else ""
 
 
+def _describe_failure(name: str, release: ReleaseStatus) -> Notice:
+    what = "was rolled back" if release.state == ROLLED_BACK else "failed"
+    text = (
+        f"release {release.number} of {name} {what}: {release.message}{release.migrations_note}; see 'flotilla -p"
+        f" {name} history', and deploy again"
+    )
+    return Notice("release", f"{name} {release.number}", _line(text))
+
+
 def of_releases(image: Image) -> Iterator[Notice]:
     """Releases that have failed while nobody waited for them."""
     for name, application in image.applications.items():
         if (latest := application.latest) and latest.has_failed and not latest.seen:
-            what = "was rolled back" if latest.state == ROLLED_BACK else "failed"
-            text = (
-                f"release {latest.number} of {name} {what}: {latest.message}{latest.migrations_note}; see 'flotilla -p"
-                f" {name} history', and deploy again"
-            )
-            yield Notice("release", f"{name} {latest.number}", text)
+            yield _describe_failure(name, latest)
+
+
+def list_new_failures(image: Image, told: Mapping[str, str], now: float) -> tuple[list[Notice], dict[str, str]]:
+    """Return the failed releases that the command has yet to be told of, and ``Record.failures`` once it was.
+
+    It is told of each, also of one that the person who deployed it has seen, or that the next has followed at once.
+    """
+    new, after = [], {name: token for name, token in told.items() if name in image.applications}
+    for name, application in image.applications.items():
+        known = next((one.number for one in application.releases if one.token == told.get(name)), 0)
+        for one in application.releases:
+            if one.has_failed and one.number > known and one.created > now - FAILURES_TOLD:
+                new.append(_describe_failure(name, one))
+                after[name] = one.token
+    return new, after
 
 
 def list_cut_runs(image: Image) -> Iterator[Notice]:
     """Yield a notice for each job that was stopped in the middle of a run within the last day, unless it is removed."""
     for (machine, name), moment in image.cuts.items():
         if name in image.units:
+            application = image.units[name].application
+            job = short_name(application, image.units[name].mark("Service"))
             text = (
-                f"unit {name} was stopped on {image.host_name(machine)} at {moment}, before its run had finished: see"
-                f" 'journalctl -u {name}' there, and repeat it with 'flotilla run' if need be"
+                f"job {job} of {application} was stopped on {image.host_name(machine)} at {moment}, before its run had"
+                f" finished: see 'flotilla -p {application} logs {job}', and repeat it with 'flotilla start' if need be"
             )
-            yield Notice("unit", f"{name} cut {moment}", text, public=True)
+            yield Notice("job", f"{name} cut {moment}", text, public=True)
 
 
 def of_backups(image: Image, now: float) -> Iterator[Notice]:
@@ -392,9 +424,16 @@ def of_command(machine: Machine, failures: int) -> Iterator[Notice]:
         legend = _legend(machine.id, _place(machine))
         text = (
             f"fleet_notify_command has failed {failures} time{'s' * (failures > 1)} on {legend}, and is tried again: "
-            "'journalctl -u fleet-notify' there tells why"
+            "'journalctl -t fleet-notify' there tells why"
         )
         yield Notice("command", "notify", text, public=True)
+
+
+def of_heartbeat(machine: Machine, problem: str) -> Iterator[Notice]:
+    """The heartbeat, while it does not arrive for this reason."""
+    if problem:
+        text = f"fleet_heartbeat_url fails on {_legend(machine.id, _place(machine))}, as {problem}: correct it"
+        yield Notice("machine", "heartbeat", text, lasts=LATER)
 
 
 # -- from problems to notices ---------------------------------------------------
@@ -457,11 +496,15 @@ def login_text(notices: Sequence[Notice]) -> str:
     return "\n".join(lines) + "\n"
 
 
-def unsent(record: Record) -> tuple[str, dict[str, str]]:
-    """What the command has not been told yet, a line each, and what it was told of when it has run."""
+def unsent(record: Record, failures: Sequence[Notice] = ()) -> tuple[str, dict[str, str]]:
+    """What the command has not been told yet, a line each, and what it was told of when it has run.
+
+    :param failures: those of :func:`list_new_failures`; the notices of releases are not told a second time
+    """
     # The command's own failures cannot be told by it.
-    now = {notice.key: notice.text for notice in record.notices if notice.kind != "command"}
-    lines = [f"new: {text}" for key, text in now.items() if key not in record.told]
+    now = {one.key: one.text for one in record.notices if one.kind != "command" and not _RELEASE.fullmatch(one.key)}
+    lines = [f"new: {one.text}" for one in failures]
+    lines += [f"new: {text}" for key, text in now.items() if key not in record.told]
     lines += [f"over: {text}" for key, text in record.told.items() if key not in now]
     return "\n".join(lines)[:MOST_TOLD], {key: record.told.get(key, text) for key, text in now.items()}
 

@@ -4,18 +4,17 @@
 """Brings notices to people: at a login, in the API and the metrics of every machine, and by a command of theirs.
 
 The machine whose engine leads makes the list and writes it to the key ``notices``, which the others follow. It also
-runs the command, and notes there what it was told of, so that the next one does not tell it again.
+runs the command, and notes there what it was told of, so that the next one does not tell it again. Without a
+quorum there is no leader, and the members of etcd say so: see :mod:`.alarms`.
 """
 
 from __future__ import annotations
 
 import asyncio
-import base64
-import json
 import logging
-import subprocess
 import time
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -23,56 +22,39 @@ from ... import etcd as e
 from ...common.atomic_file import write_atomic
 from ..cluster.presence import Presence
 from ..runtime.clock import now
+from . import alarms
 from . import notices as n
 from .engine import Engine
+from .job_notices import of_jobs
 
 log = logging.getLogger(__name__)
 
 LOOK_SECONDS = 10.0
-COMMAND_SECONDS = 60
 RETRY_FIRST, RETRY_MOST = 60.0, 3600.0  # seconds after which the command is tried again when it has failed
 
 
-def command_line(path: str, text: str) -> list[str]:
-    """The command in the file at ``path`` as a unit of its own, without any right, with the text as its input.
-
-    It may hold a password, so systemd hands the file over, and nobody sees its content in a list of processes.
-    """
-    return [
-        *("systemd-run", "--quiet", "--collect", "--wait", "--unit=fleet-notify"),
-        *("--property=DynamicUser=yes", f"--property=RuntimeMaxSec={COMMAND_SECONDS}"),
-        f"--property=LoadCredential=command:{path}",
-        f"--property=StandardInputData={base64.b64encode(text.encode()).decode()}",
-        f"--setenv=FLEET_NOTICES={json.dumps({'text': text})}",
-        *("/bin/sh", "-c", '. "$CREDENTIALS_DIRECTORY/command"'),
-    ]
-
-
-def run_command(path: str, text: str) -> bool:
-    """Whether the command took the text; blocks."""
-    try:
-        done = subprocess.run(
-            command_line(path, text),
-            capture_output=True,
-            timeout=COMMAND_SECONDS + 30,
-            check=False,  # the caller counts a failure, and tries again
-            text=True,
-        )
-    except (OSError, subprocess.TimeoutExpired) as exc:
-        log.warning("cannot run the command in %s: %s", path, exc)
-        return False
-    if done.returncode:
-        log.warning("the command in %s ended with %d: %s", path, done.returncode, done.stderr.strip())
-    return done.returncode == 0
-
-
 class Notifier:
-    """``look`` makes this machine's warnings anew, ``login`` is the file that a login shows, and ``command`` the file
-    with the command to run, "" for none."""
+    """The notices of one machine.
+
+    :param look: makes this machine's warnings anew
+    :param login: the file that a login shows
+    :param command: the path of the file with the command to run, like ``heartbeat`` that with a URL; "" for none
+    :param outage: of a member of etcd
+    """
 
     def __init__(
-        self, engine: Engine, presence: Presence, look: Callable[[], Awaitable[None]], login: Path, command: str = ""
+        self,
+        engine: Engine,
+        presence: Presence,
+        look: Callable[[], Awaitable[None]],
+        login: Path,
+        command: str = "",
+        heartbeat: str = "",
+        outage: alarms.OutageAlarm | None = None,
     ) -> None:
+        self._heartbeat, self._outage = heartbeat, outage
+        self._heartbeat_problem = ""
+        self._sending: asyncio.Task[None] | None = None
         self.notices: tuple[n.Notice, ...] = ()
         """Those of the whole cluster as far as this machine knows."""
         self._engine = engine
@@ -86,8 +68,8 @@ class Notifier:
         self._of_machine: Mapping[str, n.Seen] = {}
         self._of_cluster: Mapping[str, n.Seen] | None = None
         """None while another machine leads."""
-        self._told: Mapping[str, str] | None = None
-        """What the command was told of, until etcd has it."""
+        self._told: tuple[Mapping[str, str], Mapping[str, str]] | None = None
+        """What the command was told of, as ``told`` and ``failures``, until etcd has it."""
         self._failures = 0
         self._retry_at = 0.0
         self._shown: str | None = None
@@ -121,11 +103,35 @@ class Notifier:
             await asyncio.sleep(LOOK_SECONDS)
             await self.look()
 
+    async def beat(self) -> None:
+        """Send the heartbeat for ever, while this machine leads. So it ends with the quorum."""
+        sent = -alarms.HEARTBEAT_SECONDS
+        while True:
+            if not (self._heartbeat and self._engine.leading):
+                self._heartbeat_problem = ""
+            elif now() >= sent + alarms.HEARTBEAT_SECONDS or self._heartbeat_problem:
+                sent, self._heartbeat_problem = now(), await alarms.send_heartbeat(self._heartbeat)
+            await asyncio.sleep(LOOK_SECONDS)
+
+    async def try_alarms(self) -> dict[str, str]:
+        """Run the command and send the heartbeat, as far as they are set. Returns for each why it has failed, or ""."""
+        results, name = {}, self._presence.machine.name
+        if self._command:
+            has_run = await asyncio.to_thread(
+                alarms.run_command, self._command, f"test: alarms from {name} arrive here"
+            )
+            results["command"] = "" if has_run else f"it has failed; 'journalctl -t fleet-notify' on {name} tells why"
+        if self._heartbeat:
+            results["heartbeat"] = await alarms.send_heartbeat(self._heartbeat)
+        return results
+
     async def look(self) -> None:
         """See what there is to tell of this machine, and of the cluster if this one leads."""
         presence, moment = self._presence, now()
         lost = presence.lease is None or presence.lease.left < 0
         problem = (presence.problem or "etcd does not answer") if lost else ""
+        if self._outage:
+            self._outage.observe(problem)
         problems = [*n.of_this_machine(presence.machine, presence.etcd.cluster.refusal, problem)]
         self._of_machine = n.observe(self._of_machine, problems, moment, time.time()) if problems else {}
         self._publish()
@@ -168,18 +174,23 @@ class Notifier:
             *n.list_double_holders(image),
             *n.of_units(image),
             *n.list_cut_runs(image),
+            *of_jobs(image, time.time()),
             *n.of_backups(image, time.time()),
             *n.of_volumes(image),
             *n.of_releases(image),
             *n.of_etcd(answering, image.broken),
             *n.of_command(self._presence.machine, self._failures),
+            *n.of_heartbeat(self._presence.machine, self._heartbeat_problem),
         ]
         away = [machine for machine in machines if image.is_gone(machine)]
         self._of_cluster = n.observe(self._of_cluster, problems, now(), time.time(), away)
-        told = record.told if self._told is None else self._told
-        record = n.Record(n.due(self._of_cluster, image.presence), machines, told, answering)
-        if await self._write(record) and self._command and now() >= self._retry_at:
-            await self._tell(record)
+        told, failures = self._told or (record.told, record.failures)
+        record = n.Record(n.due(self._of_cluster, image.presence), machines, told, answering, failures)
+        is_free = self._sending is None or self._sending.done()
+        if await self._write(record) and self._command and is_free and now() >= self._retry_at:
+            # a command that hangs must not keep the list from being made
+            self._sending = asyncio.create_task(self._tell(record))
+            await asyncio.wait([self._sending], timeout=LOOK_SECONDS / 2)
 
     async def _write(self, record: n.Record) -> bool:
         """Whether etcd has the record; not when somebody else leads or has written meanwhile."""
@@ -189,18 +200,20 @@ class Notifier:
         conditions = [self._engine.guard, e.if_mod(key, self._revision)]
         result = await self._engine.etcd.txn(conditions, [e.op_put(key, value)])
         if result.succeeded:
-            self._told = None
+            self._told = None if self._told == (record.told, record.failures) else self._told
             self._enter(e.KV(key, value.encode(), 0, result.revision))
         return result.succeeded
 
     async def _tell(self, record: n.Record) -> None:
         """Run the command if there is something new."""
-        text, told = n.unsent(record)
+        new, failures = n.list_new_failures(self._engine.image, record.failures, time.time())
+        text, told = n.unsent(record, new)
         if not text:
             return
-        if await asyncio.to_thread(run_command, self._command, text):
-            self._failures, self._told = 0, told
-            await self._write(replace(record, told=told))
+        if await asyncio.to_thread(alarms.run_command, self._command, text):
+            self._failures, self._told = 0, (told, failures)
+            with suppress(e.EtcdError):  # the next look writes it
+                await self._write(replace(self._record or record, told=told, failures=failures))
         else:
             self._retry_at = now() + min(RETRY_FIRST * 2**self._failures, RETRY_MOST)
             self._failures += 1

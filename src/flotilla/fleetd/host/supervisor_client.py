@@ -12,6 +12,7 @@ import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing, suppress
 
+from ...client.overview import Figures
 from ...common import codec
 from ...common.layout import RUNTIME
 from ...common.machine_calls import Resources, decode_report, encode_request
@@ -54,6 +55,14 @@ async def list_resources() -> Resources | None:
         return codec.decode(Resources, await _ask_quickly("resources"))
     except (OSError, ValueError):  # "node machine-request" waits for it, and tells the reason
         return None
+
+
+async def read_figures() -> Figures:
+    """Return the figures of this machine's services; none if the supervisor does not tell them at once."""
+    try:
+        return codec.decode(Figures, await _ask_quickly("figures"))
+    except (OSError, ValueError):  # that is a fault, and has a metric of its own
+        return Figures()
 
 
 async def may_have_firewall() -> bool:

@@ -16,6 +16,7 @@ from ... import etcd as e
 from ...common.config import Config
 from ..cluster.keys import Keys
 from ..cluster.model import Machine, encode_machine
+from ..engine.alarms import OutageAlarm
 from ..host.systemd import Systemd
 from ..runtime.state_files import StateFiles
 from .health import HealthCheck
@@ -24,7 +25,7 @@ from .reboot import Members, Rebooter
 
 log = logging.getLogger(__name__)
 
-TELL_SECONDS = 60.0
+TELL_SECONDS, QUORUM_SECONDS = 60.0, 8.0
 TOLD_SECONDS = 150  # how long etcd keeps warnings that are not told again
 
 
@@ -44,6 +45,17 @@ async def tell(client: e.Etcd, keys: Keys, member: Machine) -> None:
     if member.warnings:
         lease = await client.lease_grant(TOLD_SECONDS)
         await client.txn([], [e.op_put(keys.member(member.id), encode_machine(member), lease)])
+
+
+async def _watch_quorum(client: e.Etcd, keys: Keys, alarm: OutageAlarm) -> None:
+    """Tell the alarm for ever whether etcd answers a read, for which it needs a quorum."""
+    while True:
+        try:
+            await client.get(keys.leader)
+            alarm.observe("")
+        except e.EtcdError as error:
+            alarm.observe(str(error))
+        await asyncio.sleep(QUORUM_SECONDS)
 
 
 async def run(config: Config, member: Machine, members: Members, renew: Callable[[], bool]) -> None:
@@ -78,6 +90,12 @@ async def run(config: Config, member: Machine, members: Members, renew: Callable
                 log.warning("cannot report this member's status: %s", exc)
 
     tasks = [asyncio.create_task(job) for job in (health.run(), rebooter.run(), keep_telling())]
+    if config.notify_command:
+        tasks.append(
+            asyncio.create_task(
+                _watch_quorum(client, keys, OutageAlarm(config.notify_command, member.name, state_files))
+            )
+        )
     if updates:
         tasks.append(asyncio.create_task(updates.run(lambda texts: warnings.update(update=texts))))
     done, _pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

@@ -12,13 +12,14 @@ import asyncio
 import logging
 import time
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import Any, cast
+from typing import Any, Protocol, cast
 
 from ... import etcd as e
+from ...client.service_names import short_name
 from ...common.machine_calls import ListUnhealthyUnits, ReportNetwork
 from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.network import ApplicationNetwork
@@ -49,12 +50,14 @@ from ...common.unit.actions import (
 from ...common.unit.claim import Claims
 from ..cluster.files import name_secrets_file
 from ..cluster.model import LAUNCHED, JobState, RecordError, Unit, encode_record, encode_unit
-from ..cluster.remote_exec import Execute, Request, ask_machine
+from ..cluster.remote_exec import Answer, Request, ask_machine
 from ..engine.engine import Engine
 from ..runtime.tasks import cancel_and_wait
+from ..streams.figures import ReadFigures, gather_figures
+from ..streams.link import Link, MachineCall
 from ..volumes.leader import Leader, WorkError
 from ..volumes.migrations import has_stopped_service, list_pending
-from . import clones, history, transition
+from . import clones, error_rates, history, transition
 from .observe import FailureDetector, ends_running_job, find_exit, list_failed, observe, with_names
 from .store import ReleaseStore
 
@@ -67,6 +70,7 @@ PROGRESS_SECONDS = 0.25  # least time between two writes of progress
 UNIT_SECONDS = 0.01  # least time between two judgements, for each unit that is waited for
 WRITE_UNITS = 32  # in one transaction
 STATE_SECONDS = 2.0  # in which the engine hears of a state that a machine has written
+ANSWERS_SECONDS = 3.0  # between two looks at the answers of a release that is monitored
 LOG_SECONDS = 5.0
 LOG_LINE_MAX = 500
 
@@ -75,13 +79,21 @@ class SupersededError(Exception):
     """The release has another state now, because a person has cancelled it or submitted the next one."""
 
 
+class Machines(Protocol):
+    """The ways to ask a machine, as ``Registry`` has them."""
+
+    def execute(self, machine: str, request: Request) -> AsyncIterator[Answer]: ...
+
+    async def open_stream(self, machine: str, call: MachineCall) -> Link: ...
+
+
 class Rollouts:
     """Runs one :class:`Phase` for each application that has an active release."""
 
-    def __init__(self, engine: Engine, store: ReleaseStore, execute: Execute) -> None:
+    def __init__(self, engine: Engine, store: ReleaseStore, machines: Machines) -> None:
         self._engine = engine
         self._store = store
-        self._execute = execute
+        self._machines = machines
 
     async def run(self) -> None:
         """Work until it is cancelled, which the engine does when it stops leading."""
@@ -106,7 +118,7 @@ class Rollouts:
                 await asyncio.wait([task])
                 del running[name]
             if active and name not in running:
-                phase = Phase(self._engine, self._store, self._execute, applications[name], active)
+                phase = Phase(self._engine, self._store, self._machines, applications[name], active)
                 running[name] = phase, asyncio.create_task(phase.run())
 
 
@@ -114,15 +126,15 @@ class Phase:
     """One state of one release: deploying, monitoring or rolling back. It ends by storing the next state."""
 
     def __init__(
-        self, engine: Engine, store: ReleaseStore, execute: Execute, application: Application, status: ReleaseStatus
+        self, engine: Engine, store: ReleaseStore, machines: Machines, application: Application, status: ReleaseStatus
     ) -> None:
-        self._execute = execute
+        self._execute, self._open_stream = machines.execute, machines.open_stream
         self._engine = engine
         self._store = store
         self._application = application
         self._status = status
         self._name = application.name
-        self._leader = Leader(engine, store.etcd, partial(ask_machine, execute))
+        self._leader = Leader(engine, store.etcd, partial(ask_machine, machines.execute))
         self._reported_at = 0.0
         self._network: ApplicationNetwork | None = None
         """What this phase has stored last."""
@@ -177,6 +189,36 @@ class Phase:
         return ""
 
     async def _monitor(self, release: Release) -> None:
+        """Watch the replicas of a release, and beside that its answers."""
+        watch = asyncio.create_task(self._watch_answers(release))
+        try:
+            await self._watch_replicas(release, watch)
+        finally:
+            await cancel_and_wait(watch)
+
+    async def _watch_answers(self, release: Release) -> Failure:
+        """Return when a replaced service answers with clearly more errors than before."""
+        replaced = {unit.service for unit in release.units if unit.name in release.replaced}
+        routed = {route.service for route in release.network.routes if route.mode == "http"}
+        if not (call := ReadFigures(tuple(sorted(replaced & routed)), with_answers=True)).services:
+            await asyncio.Event().wait()
+        up_since = self._status.ended or time.time()
+        while True:
+            await asyncio.sleep(ANSWERS_SECONDS)  # the proxies only count
+            machines = {machine: one.name for machine, one in self._engine.image.presence.items()}
+            figures, now = await gather_figures(self._open_stream, machines, call), time.time()
+            for service, own in figures.services.items():
+                old = error_rates.list_old_answers(own.answers, self._application, self._status, now)
+                if rise := error_rates.find_rise([one for one in own.answers if now - one.age > up_since], old):
+                    before = f"{rise[1]} before" if rise[1].requests else "there were none before"
+                    text = f"Service {short_name(self._name, service)} answered {rise[0]} with a status from 500"
+                    unit = next(
+                        one.name for one in release.units if one.service == service and one.name in release.replaced
+                    )
+                    machine = next((at for at, name in self._engine.image.states if name == unit), "")
+                    return Failure(f"{text} ({before})", unit, machine)
+
+    async def _watch_replicas(self, release: Release, answers: asyncio.Task[Failure]) -> None:
         """Watch the changed replicas until none has failed for ``release.monitor`` seconds."""
         allowed = dict.fromkeys(release.created, NEW_REPLICA_FAILURES) | dict.fromkeys(release.replaced, 1)
         failures, detector = Counter[str](), FailureDetector(self._engine.image.states.values())
@@ -192,10 +234,11 @@ class Phase:
                     what = "turned unhealthy" if state.unhealthy else "failed"
                     text = f"Unit {name} {what} on machine {machine} after it had come up"
                     return await self._fail(release, Failure(text, name, machine))
-            if failure := find_exit(image, launched.intersection(release.were_running)):
+            failure = answers.result() if answers.done() else find_exit(image, launched & {*release.were_running})
+            if failure:
                 return await self._fail(release, failure)
             if time.monotonic() < end:
-                await self._pause(end)
+                await self._pause(min(end, time.monotonic() + ANSWERS_SECONDS / 4))
             elif failure := await self._unhealthy(allowed):
                 return await self._fail(release, failure)
             elif not failures:

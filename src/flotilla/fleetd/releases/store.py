@@ -121,6 +121,10 @@ class ReleaseStore:
         numbers = [one.number for one in application.releases if one.state in states]
         return {number: one for number in numbers if (one := await self.release(application.name, number))}
 
+    async def read_image(self) -> Image:
+        """Return all that people are shown of applications."""
+        return Image(self.keys, (await self._read("volume", "snapshot", "protection", "job"))[0])
+
     async def summaries(self) -> list[ApplicationSummary]:
         """Return all applications by name."""
         image = Image(self.keys, (await self._read("volume"))[0])
@@ -202,13 +206,21 @@ class ReleaseStore:
         if missing := sorted(needed.difference(await self.files.names() if needed else ())):
             raise ConflictError(f"the release needs the file {missing[0]}, which the cluster lacks: deploy it again")
 
+    async def _prune_jobs(self) -> None:
+        """Remove the records of the jobs that are gone."""
+        if records := (await self.etcd.prefix(self.keys.all("job"), keys_only=True)).kvs:
+            units = {kv.key for kv in (await self.etcd.prefix(self.keys.all("unit"), keys_only=True)).kvs}
+            gone = (kv.key for kv in records if self.keys.unit(self.keys.split(kv.key)[2]) not in units)
+            await e.write(self.etcd, [*map(e.op_delete, gone)])
+
     async def prune(self, name: str, certificates: bool = False) -> None:
-        """Remove the application's files and image labels that no unit or stored release needs.
+        """Remove the application's files, records of jobs and image labels that no unit or stored release needs.
 
         :param certificates: whether to remove its TLS certificates too, as when it has ended
         """
         for group in (name, certificates_group(name)) if certificates else (name,):
             await self.files.remove_unused(f"{group}/")
+        await self._prune_jobs()
         listing = await self.etcd.prefix(self.keys.all("metadata"), keys_only=True)
         labels = {kv.key: self.keys.split(kv.key)[2] for kv in listing.kvs}
         own = {key: label for key, label in labels.items() if label.rpartition(".")[0] == f"{BUILT}{name}"}

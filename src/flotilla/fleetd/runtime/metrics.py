@@ -30,6 +30,11 @@ def _sample(name: str, labels: Labels, value: float) -> str:
     return f"{name}{{{shown}}} {value:.15g}\n" if shown else f"{name} {value:.15g}\n"
 
 
+def render_metric(name: str, kind: str, text: str, series: Series) -> str:
+    """Return a metric of a kind, counter or gauge, with its help line and its values."""
+    return f"# HELP {name} {text}\n# TYPE {name} {kind}\n" + "".join(_sample(name, *item) for item in series)
+
+
 class Metrics:
     """Counters that count up, and values that are asked when the metrics are read."""
 
@@ -63,10 +68,7 @@ class Metrics:
         """All metrics, sorted by name."""
         shown = {name: (kind, text, read()) for name, (kind, text, read) in self._metrics.items()}
         shown |= {name: (*_PROCESS_HELP[name], [({}, value)]) for name, value in process_values().items()}
-        return "".join(
-            f"# HELP {name} {text}\n# TYPE {name} {kind}\n" + "".join(_sample(name, *item) for item in series)
-            for name, (kind, text, series) in sorted(shown.items())
-        )
+        return "".join(render_metric(name, *parts) for name, parts in sorted(shown.items()))
 
 
 _PROCESS_HELP = {

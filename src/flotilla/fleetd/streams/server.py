@@ -16,6 +16,7 @@ from ...common import codec
 from ...common.network import CONTROL_SOCKET
 from ...common.unit.quadlet import service_of
 from ..host.supervisor_client import SILENT
+from .figures import ReadFigures
 from .journal import ReadLogs, send_logs
 from .link import Link, MachineCall, answer, discard_input, finish, relay, run_beside
 from .processes import run_node
@@ -25,7 +26,7 @@ from .unit_journal import ReadJournal, send_journal
 MOST = 256
 
 
-_CALLS = {**calls.CALLS, ReadLogs.name: ReadLogs, ReadJournal.name: ReadJournal}
+_CALLS = {**calls.CALLS, **{kind.name: kind for kind in (ReadLogs, ReadJournal, ReadFigures)}}
 
 
 class StreamServer:
@@ -41,7 +42,7 @@ class StreamServer:
         try:
             if self._open > MOST:
                 await finish(link, calls.End(error=f"the machine serves {MOST} streams already: end some of them"))
-            elif issubclass(_CALLS.get(wanted.name, object), calls.ReplicaCall):
+            elif issubclass(_CALLS.get(wanted.name, object), (calls.ReplicaCall, ReadFigures)):
                 await self._pass_to_supervisor(link, wanted)
             else:
                 await answer(link, partial(self._work, link, wanted))

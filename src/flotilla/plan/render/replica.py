@@ -13,8 +13,9 @@ from collections.abc import Sequence
 from ...common.image_names import is_kept_name
 from ...common.layout import USR
 from ...common.unit.records import FILES
+from ...spec.protection import parse_duration
 from ...spec.replica import ReplicaSpec
-from ...spec.service import Service
+from ...spec.service import TIME_LIMIT, Service
 from .. import update_order
 from .files import ClusterFile
 from .stop_order import render_order
@@ -140,7 +141,8 @@ def _life(service: Service) -> list[tuple[str, str]]:
     else:
         good = [("SuccessExitStatus", "143 137"), ("RestartForceExitStatus", "137")]
     if service.ends:
-        return [*good, ("Restart", restart), ("TimeoutStartSec", "infinity")]
+        limit = parse_duration(service.time_limit or TIME_LIMIT) if service.schedule else "infinity"
+        return [*good, ("Restart", restart), ("TimeoutStartSec", str(limit))]
     # what ends by itself and is not started again has done what it is for
     stays = [("RemainAfterExit", "yes")] if restart != "always" else []
     return [
@@ -171,7 +173,6 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> Se
     marks += [("BeforeMove", json.dumps(service.before_move))] if service.before_move else []
     marks += [("File", path) for path in spec.cluster_files]  # fleetd brings a machine the files that a unit names
     kind = [
-        # a job has no time by which it must have ended
         ("Type", "oneshot" if service.ends else "notify"),
         ("NotifyAccess", "all"),
     ]
@@ -188,12 +189,14 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> Se
         ],
         "Service": [
             *kind,
+            *([("ExecCondition", f"{USR.node} begin-run %n")] if service.schedule else []),
             ("ExecStart", f"{PROGRAM} run %n {spec_path}"),
             *([] if service.ends or service.joined_by else [update]),
             # Not ExecStop, which systemd skips while a unit is activating, as a running job is.
             # "-": a fence kills this command, and the next one must then end the container
             ("ExecStopPost", f"-{PROGRAM} stop %n {grace}"),
             ("ExecStopPost", f"{PROGRAM} kill %n"),
+            *([("ExecStopPost", f"-{PROGRAM} note-end %n")] if service.schedule else []),
             *_life(service),
             ("TimeoutStopSec", str(grace + 30)),
         ],

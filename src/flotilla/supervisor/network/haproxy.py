@@ -220,6 +220,12 @@ def _backend_name(application: str, route: Route) -> str:
     return f"{application}:{route.proxy}:{route.announced}:{'grpc' if route.options.grpc else route.mode}{own}"
 
 
+def map_backends(served: Iterable[Served]) -> dict[str, str]:
+    """Map the name of each backend that passes HTTP requests on to the service that gets them."""
+    passing = (one for one in served if one[1].mode == "http" and not (one[1].redirect or one[1].options.maintenance))
+    return {_backend_name(application, route): route.service or route.announced for application, route in passing}
+
+
 def _users(route: Route) -> str:
     return f"users-{_digest(sorted(route.options.basic_auth.items()))}"
 

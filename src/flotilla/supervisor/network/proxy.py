@@ -149,6 +149,8 @@ class Proxy:
 
     def __init__(self) -> None:
         self.errors: dict[str, list[str]] = {}
+        self.backends: dict[str, str] = {}
+        """The services that get HTTP requests, by the names of their backends."""
         self._refused: dict[Served, str] = {}
         """Routes that HAProxy has refused, with its words."""
         self._applied: tuple[str, Configuration, frozenset[str]] | None = None
@@ -238,6 +240,7 @@ class Proxy:
         """Return when HAProxy serves what the view says. Raises OSError."""
         served, self.errors = self.select(view)
         served = [one for one in served if one[1].protocol == "tcp"]
+        self.backends = haproxy.map_backends(served)
         wanted = haproxy.configuration(view, served, os.path.exists(HAS_IPV6), _read_cookie_secret())
         lists = self._certificates(served)
         version = hashlib.sha256(repr((wanted.lines, wanted.backends, wanted.holding, lists)).encode()).hexdigest()[:16]

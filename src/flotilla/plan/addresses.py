@@ -66,12 +66,16 @@ class Address:
         return "https" if self.route.tls else self.route.mode
 
     @property
+    def host(self) -> str:
+        """The name or IP address that a client is given."""
+        listening = (one for one in self.machines if self.route.listens_at(one.address))
+        first = min(listening, key=lambda one: one.name, default=None)
+        return self.route.host or self.bound or self.floating or (first.address if first else "MACHINE")
+
+    @property
     def url(self) -> str:
         """What a client is given, such as ``https://shop.example/api`` or ``192.0.2.1:5000-5009/udp``."""
-        route = self.route
-        listening = (one for one in self.machines if route.listens_at(one.address))
-        first = min(listening, key=lambda one: one.name, default=None)
-        host = route.host or self.bound or self.floating or (first.address if first else "MACHINE")
+        route, host = self.route, self.host
         place = f"{_bracket(host)}:{route.ports_text}"
         if route.mode != "http":
             return place + "/udp" * (route.mode == "udp")

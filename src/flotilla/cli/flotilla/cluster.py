@@ -1,0 +1,48 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The commands about the whole cluster: drain, undrain, notify and web."""
+
+from __future__ import annotations
+
+from ...client.errors import CtlError, UsageError
+from ...client.session import out
+from ...common.unit.api import error_message
+from ..fleetctl import machines
+from ..fleetctl.commands import COMMANDS
+from .context import Context
+
+#: Seconds that the command and the heartbeat may take together.
+_ALARM_SECONDS = 120.0
+_VARIABLES = {"command": "fleet_notify_command", "heartbeat": "fleet_heartbeat_url"}
+
+
+def drain_command(context: Context) -> int:
+    context.set_flags(COMMANDS["drain"].flags, keep_volumes=context.arguments.keep_volumes)
+    return machines.drain(context.session, context.arguments.machines, program="flotilla")
+
+
+def undrain_command(context: Context) -> int:
+    context.set_flags(COMMANDS["undrain"].flags)
+    return machines.undrain(context.session, context.arguments.machines)
+
+
+def notify_command(context: Context) -> int:
+    if not context.arguments.test:
+        raise UsageError("give --test; 'flotilla status' lists what needs attention")
+    status, results = context.session.client.exchange_within("POST", "/test-alarm", None, _ALARM_SECONDS)
+    if status >= 300:
+        raise CtlError(error_message(results) or f"fleetd answered {status} without a reason")
+    if not results:
+        raise CtlError(f"Nobody would be told: set {' or '.join(_VARIABLES.values())}, and run site.yml")
+    done = {"command": "has taken a test message", "heartbeat": "has answered"}
+    for kind, variable in _VARIABLES.items():
+        out(f"{variable}: {results[kind] or done[kind] if kind in results else 'not set'}")
+    return int(any(results.values()))
+
+
+def web_command(context: Context) -> int:
+    from ..fleetctl.web import web
+
+    context.set_flags(COMMANDS["web"].flags, write=context.arguments.write, no_browser=context.arguments.no_browser)
+    return web(context.session, [])

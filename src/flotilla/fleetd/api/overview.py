@@ -1,0 +1,64 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""``GET /overview`` and ``/applications/NAME/figures``, whose answers ``client/overview.py`` has."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from aiohttp import web
+
+from ...client.errors import CtlError
+from ...client.overview import Overview, ServiceFigures
+from ...client.service_names import choose_services, explain_missing, require_application, short_name
+from ...common.releases import Application, Release, StoredUnit
+from ...plan.addresses import list_addresses
+from ..releases import observe, overview
+from ..streams.figures import ReadFigures, gather_figures
+from .answers import ApiError
+from .applications import Applications, read_name
+from .bodies import record_answer
+from .registry import Registry
+
+
+class Overviews:
+    """The handlers."""
+
+    def __init__(self, registry: Registry, applications: Applications) -> None:
+        self._registry, self._applications = registry, applications
+
+    async def _read_release(self, history: Application) -> Release:
+        current = history.current
+        return (current and await self._applications.store.release(history.name, current.number)) or Release()
+
+    async def get(self, request: web.Request) -> web.Response:
+        """Answer with all applications, or with ``application``; with its addresses only if ``addresses`` is given."""
+        image, wanted = await self._applications.store.read_image(), request.query.get("application")
+        if wanted is not None and wanted not in image.applications:
+            raise ApiError(404, explain_missing(wanted))
+        names = sorted(image.applications) if wanted is None else [wanted]
+        units: dict[str, list[StoredUnit]] = {}
+        for unit in observe.stored_units(image, set(names)):
+            units.setdefault(unit.application, []).append(unit)
+        machines, applications = observe.cluster_machines(image, {}), []
+        for history in (image.applications[name] for name in names):
+            addresses = (
+                list_addresses(await self._read_release(history), machines) if "addresses" in request.query else []
+            )
+            applications.append(overview.describe_application(image, history, units.get(history.name, ()), addresses))
+        return record_answer(Overview(tuple(applications), tuple(overview.list_machines(image)), image.etcd_members))
+
+    async def get_figures(self, request: web.Request) -> web.Response:
+        """Answer with the figures of each service that has containers; with ``day`` also with those of the last day."""
+        state = await self._applications.store.state(name := read_name(request))
+        try:
+            chosen = choose_services(require_application(state), request.query.getall("service", ()))
+        except CtlError as error:
+            raise ApiError(404, str(error)) from None
+        services = [one for one in chosen if any(u.service == one and u.claims.container for u in state.own_units)]
+        machines = {one.id: state.machine_name(one.id) for one in state.machines} if services else {}
+        call = ReadFigures(tuple(services), with_day="day" in request.query)
+        found = await gather_figures(self._registry.open_stream, machines, call)
+        named = {short_name(name, one): found.services.get(one, ServiceFigures()) for one in services}
+        return record_answer(replace(found, services=named))

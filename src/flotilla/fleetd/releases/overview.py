@@ -1,0 +1,114 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Makes what people are shown of applications out of the registry's records. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from ...client.overview import AddressView, ApplicationView, MachineView, ReleaseView, ReplicaView
+from ...client.service_names import name_replica, short_name
+from ...common.releases import Application, Replica, StoredUnit
+from ...common.unit.name import is_template, name_timer
+from ...common.unit.progress import FAILED, LOOPING, REFUSED, STARTING, UP, standing
+from ...plan.addresses import Address
+from ..engine.image import Image
+from ..engine.job_notices import find_record, is_scheduled
+from ..engine.notices import missed
+from .observe import with_names
+
+_STATES = {UP: "running", STARTING: "starting", LOOPING: "restarting", FAILED: "failed", REFUSED: "failed"}
+
+
+def _judge(unit: StoredUnit, replica: Replica) -> str:
+    is_due = not unit.up and len(unit.replicas) <= 1  # a global unit is not up while any of its replicas is not
+    ended = "stopped" if unit.state != "launched" else "waiting" if is_due else "completed"
+    if not replica.machine:
+        return ended
+    if replica.active == "deactivating" or replica.sub == "exited":
+        return "exited" if replica.sub == "exited" else "stopping"
+    if replica.outdated and replica.active in ("active", "reloading"):
+        return "outdated"  # it does not run the image beside which it is listed
+    if replica.last_error:  # a back-off is part of the next start
+        return _STATES[LOOPING]
+    return _STATES.get(standing(replica.active, replica.sub, replica.error), ended)
+
+
+def _describe_job(view: ReplicaView, image: Image, machine: str) -> ReplicaView:
+    record, timer = find_record(image, image.units[view.unit], machine), image.units[name_timer(view.unit)]
+    is_on = is_scheduled(image, view.unit)
+    waits = "scheduled" if machine else "waiting"
+    return replace(
+        view,
+        state="running" if record.is_running else waits if is_on else "stopped",
+        schedule=next((one.value for one in timer.options if one.name == "OnCalendar"), ""),
+        last_run=record.last and replace(record.last, machine=image.host_name(record.last.machine)),
+        next_run=record.due if is_on and record.timer == timer.revision else 0,
+    )
+
+
+def list_replicas(image: Image, units: Sequence[StoredUnit]) -> Iterator[ReplicaView]:
+    """Yield the replicas of an application's units. What has no container is shown only if it is not up."""
+    for unit in (one for one in units if not is_template(one.name) and (one.claims.container or not one.up)):
+        for replica in sorted(unit.replicas, key=lambda one: image.host_name(one.machine)) or [Replica("")]:
+            view = ReplicaView(
+                name_replica(unit),
+                short_name(unit.application, unit.service),
+                unit.name,
+                _judge(unit, replica),
+                replica.machine and image.host_name(replica.machine),
+                unit.claims.image,
+                with_names(image, replica.error or replica.last_error or ("" if unit.up else unit.reason)),
+            )
+            is_job = unit.claims.container and name_timer(unit.name) in image.units
+            yield _describe_job(view, image, replica.machine) if is_job else view
+
+
+def _describe_address(application: str, one: Address) -> AddressView:
+    route, service = one.route, short_name(application, one.service)
+    return AddressView(service, one.url, one.host, route.port, route.target, route.protocol, route.count)
+
+
+def describe_application(
+    image: Image, history: Application, units: Sequence[StoredUnit], addresses: Sequence[Address]
+) -> ApplicationView:
+    """Return an application with these units and addresses. The times of its copies are those of copies that exist."""
+    name, backup = history.name, image.get_protection(history.name).backup
+    copies = [one.time for one in image.snapshots.values() if one.application == name and one.is_copy]
+    releases = (
+        ReleaseView(
+            *(one.number, one.state, one.created, one.author, one.commit, one.summary(name), one.message),
+            is_current=one == history.current,
+        )
+        for one in reversed(history.releases)
+    )
+    return ApplicationView(
+        name,
+        tuple(releases),
+        tuple(list_replicas(image, units)),
+        tuple(_describe_address(name, one) for one in addresses),
+        int(backup.time) if backup else 0,
+        int(max(copies, default=0)),
+        any(one.application == name for one in image.volumes.values()),
+        history.clone.source if history.clone else "",
+    )
+
+
+def list_machines(image: Image) -> list[MachineView]:
+    """Return the machines that are present or missed, by name."""
+    running = (one for one in image.states.values() if one.active == "active" and one.name in image.units)
+    counts, present = (
+        Counter(one.machine for one in running if image.units[one.name].claims.container),
+        image.machines(),
+    )
+    machines = []
+    for machine, place in missed(image.places.get("", {}), image).items():
+        one = present.get(machine)
+        state = "gone" if one is None else "faulty" if one.faults else "drained" if one.draining else "ready"
+        machines.append(
+            MachineView(machine, image.host_name(machine), place.rpartition("/")[2], state, counts[machine])
+        )
+    return sorted(machines, key=lambda one: (one.name, one.id))
