@@ -13,6 +13,7 @@ action_groups:
     - etcd_wait
     - fleet_etcd_users
   fleet:
+    - application_secret
     - backup
     - deploy
     - fleet_file
@@ -21,6 +22,9 @@ action_groups:
     - fleet_request
     - fleet_unit
     - fleet_unit_info
+    - restart
     - restore
+    - rollback
+    - scale
     - volume
     - volume_info

@@ -11,13 +11,12 @@ import json
 import os
 import typing as t
 
-from ansible.errors import AnsibleConnectionFailure
 from ansible.plugins.action import ActionBase
 
 from ..plugin_utils import _package  # noqa: F401  # pylint: disable=unused-import
 
 # isort: split
-from ...src.flotilla.client.applications import Cluster, Request
+from ...src.flotilla.client.applications import Cluster
 from ...src.flotilla.client.errors import CtlError, UnreachableError
 from ...src.flotilla.common import codec
 from ...src.flotilla.common.releases import Clone
@@ -34,11 +33,11 @@ from ...src.flotilla.spec.deployment import Deployment
 from ...src.flotilla.spec.protection import SETTINGS, parse_duration
 from ...src.flotilla.spec.request import Policy
 from ..plugin_utils import _variables
+from ..plugin_utils._application import CONNECTION, ModuleTransport
 from ..plugin_utils._build import build_on_host
 from ..plugin_utils._output import progress
 from ..plugin_utils._plan.preflight import strategy_refusal
 
-CONNECTION = ("endpoint", "ca_cert", "client_cert", "client_key", "request_timeout")
 ARGUMENTS: dict[str, dict[str, t.Any]] = {
     "name": {"type": "str", "default": ""},
     "compose": {"type": "list", "elements": "str", "default": []},
@@ -74,28 +73,6 @@ ARGUMENTS: dict[str, dict[str, t.Any]] = {
 #: The options that say what runs, by the variables of role service for them.
 _LISTS = {"service_list": "services", "service_proxies": "proxies", "service_compose": "compose"}
 Values = t.Mapping[str, t.Any]
-
-
-class ModuleTransport:
-    """Sends requests with the module fleet_request on the task's host, so that become and jump hosts work."""
-
-    def __init__(self, action: t.Any, connection: Values, task_vars: Values) -> None:
-        self._action, self._connection, self._task_vars = action, connection, task_vars
-        self.discovered: dict[str, t.Any] = {}
-        """The facts that Ansible has found on the way, such as the host's Python."""
-
-    def send(self, requests: t.Sequence[Request]) -> list[tuple[int, dict[str, t.Any]]]:
-        arguments = {**self._connection, "requests": json.dumps(requests)}
-        try:
-            result = self._action._execute_module(
-                "flotilla.cluster.fleet_request", arguments, task_vars=self._task_vars
-            )
-        except AnsibleConnectionFailure as error:
-            raise UnreachableError(str(error)) from None
-        self.discovered.update(result.get("ansible_facts") or {})
-        if "answers" not in result:
-            raise UnreachableError(str(result.get("msg") or "the module fleet_request has failed"))
-        return [(answer[0], answer[1]) for answer in json.loads(result["answers"])]
 
 
 def removed_by_misspelling(asked: Values, variables: t.Collection[str], plan: ReleasePlan) -> list[str]:
@@ -182,7 +159,7 @@ class ActionModule(ActionBase):
             asked["name"], compose, folder, asked["compose_variables"], asked["services"], asked["proxies"], hint
         )
         sources = dataclasses.replace(sources, settings={name: asked[name] for name in SETTINGS})
-        application, template = Application(sources), t.cast("t.Any", self._templar).template
+        template = t.cast("t.Any", self._templar).template
         options = Options(
             Policy(asked["timeout"], asked["monitor"], asked["rollback"], asked["new_volumes"], asked["adopt"]),
             dry_run=bool(self._task.check_mode),
@@ -195,8 +172,13 @@ class ActionModule(ActionBase):
             check=lambda plan: removed_by_misspelling(asked, variables, plan),
         )
         if asked["state"] == "absent":
-            return operations.remove(cluster, cluster.state(application.name), options, Observer())
-        return apply(application, cluster, options, Observer())
+            return operations.remove(
+                cluster, cluster.state(Application(Sources(sources.read_name())).name), options, Observer()
+            )
+        application = Application.read(sources, cluster, options.clone.source if options.clone else "")
+        outcome = apply(application, cluster, options, Observer())
+        warnings = (*outcome.plan.warnings, *application.explain_ignored())
+        return dataclasses.replace(outcome, plan=dataclasses.replace(outcome.plan, warnings=warnings))
 
     def _result(self, outcome: Outcome, verdicts: t.Sequence[Verdict], variables: Values) -> dict[str, t.Any]:
         status = outcome.status or outcome.before.application.current

@@ -23,6 +23,7 @@ from .settings import Fleet
 NAME = "flotilla-member.service"
 UNIT = f"/etc/systemd/system/{NAME}"
 ROOT, PROGRAM = f"{USR.library}/member", f"{USR.library}/member-fleetd"
+NOTIFY_COMMAND = "/etc/flotilla/member-notify"
 #: Templates of role fleet by their paths, with further options. The unit is the last to go: it tells what is left.
 FILES: dict[str, tuple[str, dict[str, t.Any]]] = {
     "/etc/systemd/system/apt-daily-upgrade.service.d/flotilla-member.conf": (
@@ -47,7 +48,7 @@ class MemberPlan:
 
 def removed(host: Host) -> dict[str, t.Any]:
     """Return the service as it is taken away."""
-    absent = [ETCD_WAITS, *map(host.layout.relocated, (ROOT, *FILES))]
+    absent = [ETCD_WAITS, NOTIFY_COMMAND, *map(host.layout.relocated, (ROOT, *FILES))]
     return {"name": NAME, "state": "stopped", "enabled": False, "absent": absent}
 
 
@@ -67,6 +68,7 @@ def _configuration(settings: Fleet, host: Host, cluster: Cluster) -> dict[str, s
         "etcd_servers": json.dumps(servers),
         "public_ip": address(host, "etcd_address"),
         "state_directory": "/run/flotilla-member/",
+        **({"notify_command": NOTIFY_COMMAND} if settings.notify_command else {}),
     }
 
 
@@ -88,6 +90,7 @@ def plan_member(host: Host, cluster: Cluster, controller: Controller, with_users
         "fleetd": f"{layout.relocated(PROGRAM)} -config {MEMBER_SETTINGS}",
         "configuration": {**configuration, **(fleet.api_login(host, controller) if with_users else {})},
     }
+    command = {"path": NOTIFY_COMMAND, "content": f"{settings.notify_command}\n", "mode": "0600", "sensitive": True}
     return MemberPlan(
         problems=list(fleet.configuration_problems(configuration)),
         packages=fleet.LIBRARIES if settings.packages is None else settings.packages,
@@ -98,6 +101,8 @@ def plan_member(host: Host, cluster: Cluster, controller: Controller, with_users
             "files": [
                 {"path": layout.relocated(path), "content": controller.render("fleet", template, values), **options}
                 for path, (template, options) in FILES.items()
-            ],
+            ]
+            + [command] * bool(settings.notify_command),
+            "absent": [] if settings.notify_command else [NOTIFY_COMMAND],
         },
     )

@@ -100,7 +100,7 @@ def change_secrets(
 
 
 def restart(cluster: Cluster, state: ClusterState, words: Sequence[str], dry_run: bool) -> list[str]:
-    """Restart the running replicas of services, or of all, one after the other; returns their names. Raises CtlError."""
+    """Restart the running replicas of services, or of all, in turn; returns their names. Raises CtlError."""
     check_unlocked(require_application(state).application)
     services = choose_services(state, words)
     running = (
@@ -116,7 +116,7 @@ def restart(cluster: Cluster, state: ClusterState, words: Sequence[str], dry_run
     ]
     if placeless := [name_replica(one) for one in units if not one.replicas]:
         raise RefusedError([f"{', '.join(placeless)} has no machine: see 'flotilla ps'"])
-    for unit, replica in () if dry_run else ((unit, replica) for unit in units for replica in unit.replicas):
+    for unit, replica in () if dry_run else [(one, own) for one in units for own in one.replicas]:
         cluster.restart(unit.name, replica.machine, state.release.timeout + 60)
         await_network(cluster, state.application.name)  # before the next one stops
     return [*map(name_replica, units)]

@@ -462,6 +462,9 @@ class Supervisor:
         if action == "call":
             held = list(self._containers.leases.values())
             return codec.encode(await diagnosis.answer(decode_request(request["request"]), self.view(), held))
+        return await self._answer_about_replicas(action, request)
+
+    async def _answer_about_replicas(self, action: str, request: dict[str, Any]) -> dict[str, Any]:
         if action == "create":
             return {"container": await self._factory.create_one_off(codec.decode(OneOff, request["one_off"]))}
         if action == "outdated":

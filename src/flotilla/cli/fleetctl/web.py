@@ -24,20 +24,22 @@ import webbrowser
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import NamedTuple
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import parse_qs, parse_qsl, urlsplit
 
 from ...client.api import ASK_TIMEOUT, STREAM_TIMEOUT
 from ...client.errors import CtlError, UsageError
 from ...client.session import Session, err, tell
 from ...client.wire import Connection, Response, WireError
 from ...common.unit.api import PREFIX, error_message
+from ...common.unit.name import APPLICATION_NAME
 
 FILES = {
     "/": ("index.html", "text/html"),
     "/page.css": ("page.css", "text/css"),
     "/page.js": ("page.js", "text/javascript"),
+    "/applications.js": ("applications.js", "text/javascript"),
 }
-SESSION = "/session"
+SESSION, ROLLBACK = "/session", "/rollback"
 BROWSER_SECONDS = 60.0  # in which a browser comes up
 HEADERS = {
     "Cache-Control": "no-store",
@@ -48,8 +50,13 @@ HEADERS = {
     "Referrer-Policy": "no-referrer",
     "X-Content-Type-Options": "nosniff",
 }
-_READS = re.compile(rf"{PREFIX}/(records|rebalance|machines/[^/]+/(usage|volumes)|units/[^/]+(/journal)?)")
-_WRITES = re.compile(rf"(POST {PREFIX}/(rebalance|units/[^/]+/restart)|(POST|DELETE) {PREFIX}/machines/[^/]+/drain)")
+_READS = re.compile(
+    rf"{PREFIX}/(records|overview|rebalance|applications/[^/]+/(figures|logs)|machines/[^/]+/(usage|volumes)"
+    r"|units/[^/]+(/journal)?)"
+)
+_WRITES = re.compile(
+    rf"POST {ROLLBACK}|POST {PREFIX}/(rebalance|units/[^/]+/restart)|(POST|DELETE) {PREFIX}/machines/[^/]+/drain"
+)
 
 
 class Refusal(NamedTuple):
@@ -69,12 +76,12 @@ def refusal(method: str, path: str, headers: dict[str, str], port: int, secret: 
         return None
     given = headers.get("authorization", "")
     if not hmac.compare_digest(given.encode("utf-8", "replace"), f"Bearer {secret}".encode()):
-        return Refusal(401, "the secret is missing: open the address that fleetctl web has printed")
+        return Refusal(401, "the secret is missing: open the address that the command has printed")
     if method == "GET" and (path == SESSION or _READS.fullmatch(path)):
         return None
     if not _WRITES.fullmatch(f"{method} {path}"):
         return Refusal(404, f"the page has no use for {method} {path}")
-    return None if write else Refusal(403, "this page only shows the cluster: start it with fleetctl web --write")
+    return None if write else Refusal(403, "this page only shows the cluster: start it with web --write")
 
 
 class Upstream:
@@ -90,6 +97,26 @@ class Upstream:
             self._session.mend()
             client = self._session.client
         return client.open(method, path, timeout)
+
+    def roll_back(self, application: str, number: int, base: str) -> dict[str, object]:
+        """Return the ``sentences`` that a person has to agree to, and their ``base``; with that, the new ``release``."""
+        from ...client.applications import Cluster
+        from ...deploy import follow
+        from ...spec.request import ReleaseRequest, RollBack
+
+        with self._session.open_another() as session:
+            cluster = Cluster(session)
+            history = cluster.state(application).application
+            follow.check_unlocked(history)
+            if base not in ("", str(history.base)):
+                raise CtlError(f"{application} has got another release meanwhile: choose again")
+            wanted = RollBack(number, is_confirmed=bool(base))
+            request = ReleaseRequest(history.base, secrets.token_hex(8), follow.local_author(), roll_back=wanted)
+            if base:
+                return {"release": follow.submit(cluster, application, request)[1]}
+            if (plan := follow.fetch_plan(cluster, application, request)).refusals:
+                raise CtlError("; ".join(plan.refusals))
+        return {"sentences": [*plan.questions, *plan.warnings], "base": str(history.base)}
 
     def check(self) -> None:
         """Raise :class:`CtlError` where the page would stay empty."""
@@ -153,11 +180,19 @@ class Handler(BaseHTTPRequestHandler):
             self._whole(200, f"{FILES[path][1]}; charset=utf-8", server.files[path])
         else:
             try:
-                self._pass_on()
+                (self._roll_back if path == ROLLBACK else self._pass_on)()
             except CtlError as exc:
                 self._error(502, str(exc))
 
     do_GET = do_POST = do_DELETE = _answer
+
+    def _roll_back(self) -> None:
+        query = dict(parse_qsl(urlsplit(self.path).query))
+        application, number = query.get("application", ""), query.get("number", "")
+        if not (APPLICATION_NAME.fullmatch(application) and re.fullmatch("[1-9][0-9]{0,8}", number)):
+            raise CtlError("give an application and the number of one of its releases")
+        answer = self.server.upstream.roll_back(application, int(number), query.get("base", ""))
+        self._whole(200, "application/json", json.dumps(answer).encode())
 
     def _pass_on(self) -> None:
         """Ask fleetd, and hand on what it says as it comes, until one of the two is gone."""

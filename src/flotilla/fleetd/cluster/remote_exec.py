@@ -148,6 +148,10 @@ def command(request: Request, service: str = "") -> list[str]:
         return ["systemctl", "start", "--", service or request.unit]
     if request.what != "journal":
         raise RequestError(f"a machine cannot be asked for {request.what!r}; allowed are status, journal and restart")
+    return _build_journal_command(request, service)
+
+
+def _build_journal_command(request: Request, service: str) -> list[str]:
     if request.output not in OUTPUTS:
         raise RequestError(f"journal output {request.output!r} is unknown; allowed are {', '.join(OUTPUTS)}")
     if not 0 <= request.lines <= 100_000:

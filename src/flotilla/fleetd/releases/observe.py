@@ -5,12 +5,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 
+from ...client.service_names import name_replica
 from ...common.network import Peer
 from ...common.releases import (
     ClusterMachine,
+    ReleaseUnit,
     Replica,
     StoredUnit,
 )
@@ -21,6 +24,13 @@ from ...common.unit.progress import DONE, ENDED, has_failed
 from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Target, Unit, UnitState
 from ..engine.image import Image
 from ..volumes.migrations import list_pending
+
+#: systemd's state as "ACTIVE/SUB". In brackets it only repeats its sentence.
+_STATE = re.compile(
+    r" \((?:in|de)?(?:active|activating|failed)/[a-z-]+\)|\b((?:in|de)?activ(?:e|ating)|reloading|failed)/[a-z-]+"
+)
+_STATE_WORDS = {"activating": "starting", "deactivating": "stopping", "reloading": "being replaced"}
+_STATE_WORDS |= {"active": "running", "inactive": "stopped", "failed": "down"}
 
 
 def _record(image: Image, unit: Unit) -> records.Unit:
@@ -121,6 +131,20 @@ def with_names(image: Image, text: str) -> str:
     for machine in image.presence.values():
         text = text.replace(machine.id, machine.name or machine.id[:8])
     return text
+
+
+def in_words_of_replicas(text: str, application: str, units: Iterable[ReleaseUnit]) -> str:
+    """Return a sentence of fleet, which knows only units, for those who know only an application's replicas."""
+    names = {
+        one.name: name_replica(StoredUnit(one.name, "", application=application, service=one.service)) for one in units
+    }
+
+    def rename(match: re.Match[str]) -> str:
+        word = {"Unit ": "Replica ", "unit ": "replica "}.get(match[1], "")
+        return f"{word}{names[match[2]]}" if match[2] in names else match[0]
+
+    text = re.sub(r"([Uu]nit )?([\w@.-]+\.service)", rename, text)
+    return _STATE.sub(lambda match: _STATE_WORDS.get(match[1] or "", ""), text)
 
 
 def _replica(state: UnitState, wanted_hash: str) -> Replica:

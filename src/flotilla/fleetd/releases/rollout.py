@@ -58,7 +58,15 @@ from ..streams.link import Link, MachineCall
 from ..volumes.leader import Leader, WorkError
 from ..volumes.migrations import has_stopped_service, list_pending
 from . import clones, error_rates, history, transition
-from .observe import FailureDetector, ends_running_job, find_exit, list_failed, observe, with_names
+from .observe import (
+    FailureDetector,
+    ends_running_job,
+    find_exit,
+    in_words_of_replicas,
+    list_failed,
+    observe,
+    with_names,
+)
 from .store import ReleaseStore
 
 log = logging.getLogger(__name__)
@@ -268,7 +276,7 @@ class Phase:
         unplaced = {name for name, unit in observe(image, image.units).units.items() if unit.has_no_place}
         release = replace(release, unplaced=(*release.unplaced, *unplaced))
         if failure := await self._converge(release, release.undo, release.network, release.undo_network):
-            text = with_names(self._engine.image, failure.text)
+            text = self._reword(failure.text, release)
             return await self._end(FAILED, message=f"{self._status.message}. The rollback failed too: {text}")
         if release.seed.volumes:
             await self._leader.discard(release.seed)
@@ -299,8 +307,11 @@ class Phase:
         log.info("application %s is removed", self._name)
         return None
 
+    def _reword(self, text: str, release: Release) -> str:
+        return in_words_of_replicas(with_names(self._engine.image, text), self._name, (*release.units, *release.undo))
+
     async def _fail(self, release: Release, failure: Failure) -> None:
-        text = with_names(self._engine.image, failure.text)
+        text = self._reword(failure.text, release)
         if failure.timed_out:
             text = f"No replica came up within {release.timeout} s: {text}"
         await self._end(ROLLING_BACK if release.can_be_undone else FAILED, message=text, logs=await self._logs(failure))
@@ -474,7 +485,7 @@ class Phase:
             own = [name for name, service in services.items() if service == change.service]
             waiting = [name for name in own if name in pending]
             is_done = not waiting and all(name in done or name in wait.progress for name in own)
-            detail = with_names(image, wait.progress[waiting[0]].text)[:LOG_LINE_MAX] if waiting else ""
+            detail = self._reword(wait.progress[waiting[0]].text, release)[:LOG_LINE_MAX] if waiting else ""
             progress.append(
                 ServiceProgress(change.service, is_done, tuple(sorted(machines.get(change.service, ()))), detail)
             )

@@ -198,7 +198,7 @@ function facts() {
   const { etcd, machines } = records.notices, members = Object.values(etcd);
   const ends = [...records.presence.values()].map((machine) => machine.certificatesEnd).filter(Boolean);
   const gone = Object.keys(machines).filter(isGone).length;
-  const parts = [[records.presence.size, "machines", gone && `${gone} gone`], [records.unit.size, "units", ""]];
+  const parts = [[records.presence.size, "machines", gone && `${gone} gone`], records.application.size ? [records.application.size, "applications", ""] : [records.unit.size, "units", ""]];
   if (members.length) parts.push([`${members.filter(Boolean).length} of ${members.length}`, "members of etcd", members.includes(false) && "one is silent"]);
   $("facts").replaceChildren(...parts.flatMap(([number, what, wrong]) => [h("b", { textContent: number.toLocaleString("en") }), ` ${what}`, ...(wrong ? [", ", h("span", { className: "bad", textContent: wrong })] : []), " · "]));
   if (ends.length) $("facts").append("certificates until ", h("b", { textContent: day(Math.min(...ends)) }));
@@ -237,27 +237,6 @@ function drawTroubles() {
   const rows = problems.slice(0, 30).map(({ subject, word, text, target }) => h("li", {}, target ? h("button", { textContent: subject, onclick: () => open(target) }) : h("span", { textContent: subject }), h("em", { textContent: word }), h("p", { textContent: text })));
   if (problems.length > rows.length) rows.push(h("li", {}, `and ${problems.length - rows.length} more`));
   section.querySelector("ul").replaceChildren(...rows);
-}
-
-function releaseRow({ number, state, created, author, commit, summary, message }, current) {
-  const when = created ? new Date(created * 1000).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" }) : "";
-  const origin = [when, author, commit.slice(0, 8) + commit.slice(40)].filter(Boolean).join(" · ");
-  return h("span", { className: `release${message ? " failed" : ""}` },
-    h("span", { textContent: `release ${number}${number === current ? ", current" : ""}` }), h("em", { textContent: state }),
-    h("span", { textContent: message ? `${summary}: ${message}` : summary }), h("small", { textContent: origin }));
-}
-
-/** Each application with its latest release; the earlier ones unfold. */
-function drawApplications() {
-  const all = [...records.application].sort(([one], [other]) => byName(one, other)), text = JSON.stringify(all), section = $("applications");
-  if (section.shown === text) return;
-  section.shown = text;
-  section.hidden = !all.length;
-  const unfolded = new Set([...section.querySelectorAll("details[open] b")].map((name) => name.textContent));
-  section.lastElementChild.replaceChildren(...all.map(([name, { current, releases }]) => {
-    const [latest, ...earlier] = releases.map((release) => releaseRow(release, current)).reverse();
-    return h("details", { open: unfolded.has(name) }, h("summary", {}, h("b", { textContent: name }), latest), ...earlier);
-  }));
 }
 
 /** Show only what has all the words of the filter, and names as long as there is room for them. */
@@ -444,7 +423,7 @@ function draw() {
   for (const id of machines) drawMachine(id);
   facts();
   drawTroubles();
-  drawApplications();
+  readSoon();
   filter();
   drawDetail();
 }
@@ -509,7 +488,7 @@ $("filter").oninput = filter;
 document.onkeydown = (event) => {
   const { key, target } = event;
   if (key === "Escape" && detail) close();
-  else if (key === "/" && target !== $("filter")) {
+  else if (key === "/" && target.tagName !== "INPUT") {
     event.preventDefault();
     $("filter").focus();
   } else if (/^Arrow/.test(key) && target.closest("#machines")) {
@@ -521,4 +500,3 @@ document.onkeydown = (event) => {
     buttons[from + step]?.focus();
   }
 };
-main();

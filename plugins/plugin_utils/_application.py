@@ -1,0 +1,85 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the actions for applications share: the way to the cluster, and the run of one operation."""
+
+from __future__ import annotations
+
+import json
+import typing as t
+
+from ansible.errors import AnsibleConnectionFailure
+from ansible.plugins.action import ActionBase
+
+from . import _package  # noqa: F401  # pylint: disable=unused-import
+
+# isort: split
+from ...src.flotilla.client.applications import Cluster, Request
+from ...src.flotilla.client.errors import CtlError, UnreachableError
+from ...src.flotilla.deploy.apply import Options, Outcome
+from ...src.flotilla.plan.validation import name_errors
+from ._output import progress
+
+CONNECTION = ("endpoint", "ca_cert", "client_cert", "client_key", "request_timeout")
+Values = t.Mapping[str, t.Any]
+
+
+class ModuleTransport:
+    """Sends requests with the module fleet_request on the task's host, so that become and jump hosts work."""
+
+    def __init__(self, action: t.Any, connection: Values, task_vars: Values) -> None:
+        self._action, self._connection, self._task_vars = action, connection, task_vars
+        self.discovered: dict[str, t.Any] = {}
+        """The facts that Ansible has found on the way, such as the host's Python."""
+
+    def send(self, requests: t.Sequence[Request]) -> list[tuple[int, dict[str, t.Any]]]:
+        arguments = {**self._connection, "requests": json.dumps(requests)}
+        try:
+            result = self._action._execute_module(
+                "flotilla.cluster.fleet_request", arguments, task_vars=self._task_vars
+            )
+        except AnsibleConnectionFailure as error:
+            raise UnreachableError(str(error)) from None
+        self.discovered.update(result.get("ansible_facts") or {})
+        if "answers" not in result:
+            raise UnreachableError(str(result.get("msg") or "the module fleet_request has failed"))
+        return [(answer[0], answer[1]) for answer in json.loads(result["answers"])]
+
+
+def describe_release(outcome: Outcome) -> dict[str, t.Any]:
+    """Return the result of a task that may make a release."""
+    status = outcome.status or outcome.before.application.current
+    return {"changed": outcome.changed, "release": status.number if status else 0, "warnings": [*outcome.plan.warnings]}
+
+
+class ApplicationAction(ActionBase):
+    """An action on the application of the option ``application``. ``ARGUMENTS`` has its other options."""
+
+    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {}
+    _supports_check_mode = True
+
+    def operate(self, cluster: Cluster, asked: Values, options: Options) -> dict[str, t.Any]:
+        """Return the task's result. Raises CtlError."""
+        raise NotImplementedError
+
+    def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:
+        """Return what RETURN of the module describes."""
+        result, variables = super().run(tmp, task_vars), task_vars or {}
+        action: t.Any = self  # ansible-core's plugins have no annotations
+        # the module fleet_request checks those of the connection
+        shared = {"application": {"type": "str", "required": True}, **{name: {"type": "raw"} for name in CONNECTION}}
+        _validation, asked = action.validate_argument_spec(argument_spec={**shared, **self.ARGUMENTS})
+        transport = ModuleTransport(
+            action, {key: asked[key] for key in CONNECTION if asked[key] is not None}, variables
+        )
+        options = Options(dry_run=bool(self._task.check_mode), wait=asked.get("wait", True))
+        try:
+            if errors := name_errors(asked["application"]):
+                raise CtlError("; ".join(errors))
+            with progress(self._task, variables):
+                result |= self.operate(Cluster(transport), asked, options)
+        except CtlError as error:
+            return {**result, "failed": True, "msg": str(error)}
+        finally:
+            action._remove_tmp_path(action._connection._shell.tmpdir)
+        return {**result, "ansible_facts": transport.discovered} if transport.discovered else result
