@@ -317,6 +317,10 @@ bench-fleet: venv ## our fleet beside upstream's, on the same hosts in one run
 bench-loop: venv apt-lists ## flotilla up, the role and the git job beside docker compose up, on the same hosts in one run
 	@$(BIN)/python tests/bench/bench_loop.py $(ARGS)
 
+.PHONY: bench-days
+bench-days: venv apt-lists base ## ps, logs and exec beside docker compose's, releases with errors, the figures' memory (ARGS=--help)
+	@PYTHONPATH=.collections:src:tools:tests $(BIN)/python tests/bench/bench_days.py $(ARGS)
+
 bench-deploy: venv ## 100 replicas beside the engine's API alone and Swarm, and the daemons' memory (ARGS=--help)
 	@$(BIN)/python tests/bench/bench_deploy.py $(ARGS)
 

@@ -23,5 +23,5 @@ class ActionModule(ApplicationAction):
     }
 
     def operate(self, cluster: Cluster, asked: Values, options: Options) -> dict[str, t.Any]:
-        names = operations.restart(cluster, cluster.state(asked["application"]), asked["services"], options.dry_run)
+        names = operations.restart(cluster, cluster.state(asked["application"]), asked["services"], options)
         return {"changed": bool(names), "replicas": names}

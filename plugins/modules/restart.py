@@ -30,6 +30,10 @@ options:
     type: list
     elements: str
     default: []
+  timeout:
+    description: Seconds that may pass until the next replica is up, or longer if its release allows that.
+    type: int
+    default: 300
 seealso:
   - module: flotilla.cluster.deploy
 """

@@ -34,6 +34,10 @@ options:
     description: Whether to wait for the end of the release's watch. The task always waits until all replicas are up.
     type: bool
     default: true
+  timeout:
+    description: Seconds that may pass until the next replica is up, or the longest C(start_timeout) of a service.
+    type: int
+    default: 300
 seealso:
   - module: flotilla.cluster.deploy
 """

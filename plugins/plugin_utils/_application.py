@@ -18,6 +18,7 @@ from ...src.flotilla.client.applications import Cluster, Request
 from ...src.flotilla.client.errors import CtlError, UnreachableError
 from ...src.flotilla.deploy.apply import Options, Outcome
 from ...src.flotilla.plan.validation import name_errors
+from ...src.flotilla.spec.request import Policy
 from ._output import progress
 
 CONNECTION = ("endpoint", "ca_cert", "client_cert", "client_key", "request_timeout")
@@ -67,12 +68,18 @@ class ApplicationAction(ActionBase):
         result, variables = super().run(tmp, task_vars), task_vars or {}
         action: t.Any = self  # ansible-core's plugins have no annotations
         # the module fleet_request checks those of the connection
-        shared = {"application": {"type": "str", "required": True}, **{name: {"type": "raw"} for name in CONNECTION}}
+        shared: dict[str, t.Any] = {
+            "application": {"type": "str", "required": True},
+            **{name: {"type": "raw"} for name in CONNECTION},
+        }
+        shared["timeout"] = {"type": "int", "default": Policy.timeout}
         _validation, asked = action.validate_argument_spec(argument_spec={**shared, **self.ARGUMENTS})
         transport = ModuleTransport(
             action, {key: asked[key] for key in CONNECTION if asked[key] is not None}, variables
         )
-        options = Options(dry_run=bool(self._task.check_mode), wait=asked.get("wait", True))
+        options = Options(
+            dry_run=bool(self._task.check_mode), wait=asked.get("wait", True), policy=Policy(timeout=asked["timeout"])
+        )
         try:
             if errors := name_errors(asked["application"]):
                 raise CtlError("; ".join(errors))

@@ -47,7 +47,7 @@ def deploy_migration(shop: Shop, server: Server, script: str, **more: object) ->
 def test_a_restore_whose_migration_fails_says_how_to_go_back(shop: Shop, server: Server) -> None:
     deploy_migration(shop, server, "sleep 4; test -e /data/new")
     said = shop.flotilla("restore", "--yes", fails=True)
-    assert "shop-migrate.service failed" in said
+    assert "Replica migrate failed" in said
     shop.follow(said, "restore", "--yes")
     assert (shop.sh("db", "ls /data"), "up to date" in shop.up()) == ("new", True)
 

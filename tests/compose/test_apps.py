@@ -224,7 +224,7 @@ def test_what_docker_refuses_leaves_all_as_it_is(lab: Lab, apps: Deployments) ->
     # the preflight leaves a port at one address to docker
     said = deploy(", ports: [{target: 80, published: 22, mode: host, host_ip: 127.0.0.1}]", fails=True)
     assert re.search(
-        r"refused-web@1.service was not started on machine \S+: .* engine refuses: .* address already in use",
+        r"Replica web-1 was not started on machine \S+: .* engine refuses: .* address already in use",
         said,
     )
     assert "refused" not in lab.on(lab.hosts[0], "fleetctl list-unit-files")

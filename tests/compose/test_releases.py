@@ -183,4 +183,4 @@ def test_a_version_that_turns_unhealthy_during_the_watch_is_rolled_back(project:
 
     project.up(web=web(":"))
     said = project.up("--wait", "--monitor=10", fails=True, web=web("sleep 5; rm /well"))
-    assert f"was rolled back: Unit shop-web@1.service turned unhealthy on machine {PREFIX}0" in said
+    assert f"was rolled back: Replica web-1 turned unhealthy on machine {PREFIX}0" in said

@@ -620,7 +620,7 @@ def test_a_job_has_a_timer_where_it_is() -> None:
     found = options(service["content"])
     assert found["Service", "Type"] == ["oneshot"]
     assert found["Service", "Restart"] == ["no"]
-    assert found["Service", "TimeoutStartSec"] == ["infinity"]
+    assert found["Service", "TimeoutStartSec"] == ["43200"], "the default time_limit"
     spec = service_plan([{**WEB, "schedule": "daily", "ports": ["80"]}]).specs["web"]
     assert (spec.name, spec.is_job, spec.ready_ports) == ("web", True, ())
     found = options(timer["content"])

@@ -161,7 +161,7 @@ class ReleaseCluster:
         files = FileStore(machine.etcd, machine.keys, self._cipher)
         machine.agent.files.store = files
         machine.presence.machine = replace(machine.presence.machine, name=f"core-{machine.id[0]}", version=__version__)
-        machine.engine.leader_jobs.append(rollout.Rollouts(machine.engine, ReleaseStore(files), self.execute).run)
+        machine.engine.leader_jobs.append(rollout.Rollouts(machine.engine, ReleaseStore(files), self).run)
         machine.engine.leader_jobs.append(images.ImageCopies(machine.engine, machine.etcd, machine.keys).run)
         machine.engine.leader_jobs.append(VolumeUpkeep(machine.engine, machine.etcd, self._ask).run)
         machine.engine.leader_jobs.append(Operations(machine.engine, ReleaseStore(files), self._ask).run)

@@ -90,6 +90,7 @@ JUDGED_ELSEWHERE = {
     "cluster": "writes a local file: test_ctl_clusters.py",
     "fetch-image": "test_image_transfer.py, tests/compose/test_releases.py",
     "machine-request": "test_machine_request.py",
+    "begin-run": "../replicas/test_ordinary_days.py",
     "build": "../replicas/test_images.py",
     "volume-archive": "../volumes/test_volumes.py",
 }

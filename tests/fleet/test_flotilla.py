@@ -74,7 +74,7 @@ def test_a_version_that_does_not_come_up_is_rolled_back_with_its_last_lines(shop
     shop.cluster.fail("web:2")
     shop.write(2, "extra: {image: x}", "environment: {A: b}")
     said = shop.refused("up")
-    assert "Release 2 of shop was rolled back: Unit shop-web@1.service" in said
+    assert "Release 2 of shop was rolled back: Replica web-1" in said
     assert said.endswith("its journal ends with:\n  it says why\n")
     assert shop.runs(1)
     assert (sorted(shop.cluster.running()), shop.cluster.states()) == ([*WEB], ["deployed", "rolled-back"])
@@ -90,7 +90,7 @@ def test_a_version_that_fails_later_is_rolled_back_with_a_notice(shop: Shop) -> 
     shop.cluster.until("deployed", "rolled-back")
     assert shop.runs(1)
     (notice,) = shop.notices()
-    assert notice.startswith("release 2 of shop was rolled back: Unit shop-web@2.service failed on machine core-")
+    assert notice.startswith("release 2 of shop was rolled back: Replica web-2 failed on machine core-")
     assert "the migration shop-migrate has run, and was not undone" in notice
     assert sum(machine.systemd.starts["shop-migrate.service"] for machine in shop.cluster.machines) == 2
 
@@ -99,7 +99,7 @@ def test_a_version_that_is_unhealthy_at_the_end_of_the_watch_is_rolled_back(shop
     shop.up(1)
     shop.cluster.unhealthy = (WEB[1], "other.service")
     shop.write(2, monitor=1)
-    assert f"was rolled back: Unit {WEB[1]} turned unhealthy on machine core-" in shop.refused("up", "--wait")
+    assert "was rolled back: Replica web-2 turned unhealthy on machine core-" in shop.refused("up", "--wait")
     assert set(shop.cluster.running().values()) == {"web:1"}
 
 
@@ -123,7 +123,7 @@ def builds(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> list[str]:
         )
         done.append(wanted.image)
 
-    monkeypatch.setattr(releases, "_build", build)
+    monkeypatch.setattr(releases, "stream_build", build)
     (shop.folder / "Dockerfile").write_text("one")
     (shop.folder / ".dockerignore").write_text("*")  # the cluster's own files are in this folder too
     return done
@@ -337,14 +337,14 @@ def test_a_loaded_image_goes_to_all_machines_and_one_of_a_registry_to_two(shop: 
     assert sum("web:flotilla-22" in names for names in cluster.built.values()) == 2
 
 
-def test_a_rollback_past_a_migration_needs_force_and_does_not_run_the_old_one(shop: Shop) -> None:
+def test_a_rollback_past_a_migration_asks_and_does_not_run_the_old_one(shop: Shop) -> None:
     shop.up(1, MIGRATION % 1)
     shop.up(2, MIGRATION % 2)
     shop.up(3, MIGRATION % 2)
-    assert "release 2 has run the migration shop-migrate" in shop.refused("rollback", "1")
+    assert "The migration migrate has run in release 2" in shop.refused("rollback", "1")
     shop.ok("rollback")
     assert shop.runs(2)
-    shop.ok("rollback", "1", "--force")
+    shop.ok("rollback", "1", "--yes")
     assert shop.runs(1)
     assert sum(machine.systemd.starts["shop-migrate.service"] for machine in shop.cluster.machines) == 2
 
@@ -380,7 +380,7 @@ def test_up_does_not_end_with_0_while_an_unchanged_replica_is_down(shop: Shop) -
     shop.write(1)
     assert "failed, and was not rolled back" in shop.refused("up", "--no-rollback")
     for _again in range(2):
-        assert "shop-web@1.service failed" in shop.refused("up")
+        assert "Replica web-1 failed" in shop.refused("up")
     assert [release.number for release in shop.cluster.history().releases] == [1, 3]
 
 
@@ -391,7 +391,7 @@ def test_scale_stop_and_start(shop: Shop) -> None:
     assert "writes to shop_data" in shop.refused("scale", "db=2")
     shop.ok("stop", "web")
     assert [*shop.cluster.running()] == ["shop-db@1.service"]
-    assert [line.split()[3] for line in shop.ok("ps").splitlines()[1:]] == ["running", *["stopped"] * 3]
+    assert [line.split()[2] for line in shop.ok("ps").splitlines()[1:]] == ["running", *["stopped"] * 3]
     shop.ok("start")
     assert len(shop.cluster.running()) == 4
     assert "update  web  replicas" in shop.ok("up")

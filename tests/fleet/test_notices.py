@@ -33,8 +33,8 @@ from flotilla.fleetd.cluster.model import (
     encode_unit,
 )
 from flotilla.fleetd.cluster.presence import Lease, Presence
+from flotilla.fleetd.engine import alarms, notifier
 from flotilla.fleetd.engine import notices as n
-from flotilla.fleetd.engine import notifier
 from flotilla.fleetd.engine.engine import Engine
 from flotilla.fleetd.engine.image import Image
 from flotilla.fleetd.maintenance import member
@@ -271,7 +271,7 @@ async def test_the_command_is_told_once_by_one_machine(tmp_path: Path, monkeypat
         return works[0]
 
     monkeypatch.setattr(notifier, "now", lambda: clock[0])
-    monkeypatch.setattr(notifier, "run_command", run)
+    monkeypatch.setattr(alarms, "run_command", run)
     server = EtcdServer()
     full = encode_machine(Machine(B, "10.0.0.2", warnings=(DISK.format(90),)))
     server.txn([], [op_put(KEYS.presence(B), full)], [])
@@ -326,9 +326,9 @@ async def test_who_leads_no_more_writes_no_notices(tmp_path: Path) -> None:
 
 
 def test_the_command_gets_the_text_as_data() -> None:
-    words = notifier.command_line("/etc/fleet/notify", "new: $(reboot) '\"")
+    words = alarms.command_line("/etc/fleet/notify", "new: $(reboot) '\"")
     assert words[-3:] == ["/bin/sh", "-c", '. "$CREDENTIALS_DIRECTORY/command"']
-    assert "--property=StandardInputData=bmV3OiAkKHJlYm9vdCkgJyI=" in words
+    assert "--property=StandardInputData=bmV3OiAkKHJlYm9vdCkgJyIK" in words
     assert "--property=DynamicUser=yes" in words
 
 

@@ -59,7 +59,7 @@ def test_a_run_that_takes_too_long_is_a_notice(shop: Shop, monkeypatch: pytest.M
     monkeypatch.setattr(stops, "JOB_FINISH_SECONDS", 0.5)
     deploy_job(shop, 2)
     (notice,) = wait("the notice", SECONDS, lambda: read_notices(shop))
-    assert JOB in notice
+    assert notice.startswith("job job of shop was stopped")
 
 
 async def test_a_migration_that_finishes_during_a_drain_does_not_run_again(pair: list[FakeMachine]) -> None:

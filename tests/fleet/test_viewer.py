@@ -90,6 +90,7 @@ WITHOUT_SECRET = {
     *("files.mode", "resources.memory", "listen.allow", "listen.address", "listen.mode", "listen.tls"),
     *("trusted_proxies", "floating.address", "acme.lego_sha256", "update_order", "concurrent_volumes"),
     *("overwrite_files", "endpoint_mode", "listen.rate_limit", "listen.accept_proxy", "listen.shared_with"),
+    "time_limit",
 }
 STREAMS = ("/events", "/records")
 
@@ -121,7 +122,7 @@ def read_everything(shop: Shop) -> dict[str, tuple[int, str]]:
     """Return status and body of each path of the API; of a stream, what it sends until it is first quiet."""
     machine, answers = shop.cluster.machines[0].id, {}
     query = f"?name=shop-db@1.service&application=shop&machineID={machine}"
-    for path in app._routes(*[MagicMock()] * 5):
+    for path in app._routes(*[MagicMock()] * 6):
         for name in ("shop", "broken") if path.startswith("/applications") else shop.cluster.units():
             if (target := path.format(name=name, machine=machine, number=1)) not in answers:
                 with closing(UnixConnection(shop.cluster.socket)) as connection:
@@ -141,6 +142,7 @@ def plant_messages(shop: Shop) -> None:
     )
     records = {
         keys.protection("shop"): encode_record(FAILED_BACKUP),
+        keys.notices: notices.encode(notices.Record((notices.Notice("unit", WEB[0], SECRET),))),
         keys.application("broken"): encode_record(Application("broken", (status,))),
         keys.volume(gone, "old"): encode_record(
             Volume("old", gone, "shop", error=SECRET, loss=SECRET, loss_time=2**32)

@@ -230,7 +230,7 @@ def test_a_unit_does_not_start_without_its_volume_until_that_is_given_up(
     assert "shop_data is gone" in shop.refused("start", "db")
     assert "no terminal" in shop.refused("volume", "rm", "shop_data")
     assert runs_on(shop) == ""
-    assert f"{UNIT} will start without them" in shop.ok("volume", "rm", "--yes", "shop_data")
+    assert "db-1 will start without them" in shop.ok("volume", "rm", "--yes", "shop_data")
     wait("the unit", SECONDS, lambda: runs_on(shop) == "a", pause=0.05)
 
 

@@ -115,7 +115,7 @@ def test_a_version_that_fails_is_taken_back_and_the_reason_is_told(lab: Lab, pag
     # the first words of it come while the version before is deployed again
     reason = wait("why", 300, lambda: (told := job_of(lab).get("reason") or "").endswith("runs again") and told)
     assert reason.startswith(f"commit {commit} (Say three) failed: Release ")
-    assert "was rolled back: Unit shop-web@1.service" in reason
+    assert "was rolled back: Replica web-1" in reason
     assert lab.get(PORT) == page
     assert reason in lab.on(lab.hosts[1], "fleetctl list-units")
 

@@ -1,12 +1,11 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The page of ``fleetctl web`` in headless Chromium. ``PICTURE=docs/web.png`` writes the one of the README."""
+"""The machines and units on the page of ``flotilla web``, in headless Chromium."""
 
 from __future__ import annotations
 
 import asyncio
-import os
 import sys
 import time
 from collections.abc import AsyncIterator
@@ -23,12 +22,9 @@ from simulated import SimulatedCluster, machine
 from support.etcd import running_etcd
 from support.wait import wait_async
 
-from flotilla.common.releases import Application, Change, ReleaseStatus
-from flotilla.etcd import op_delete, op_put
 from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.cluster.keys import Keys
-from flotilla.fleetd.cluster.model import encode_record
 from flotilla.fleetd.cluster.remote_exec import Answer
 from flotilla.fleetd.engine.notices import Notice
 
@@ -44,13 +40,9 @@ GLOBAL = "[Service]\nExecStart=/usr/bin/node-exporter\n[X-Fleet]\nGlobal=true\n"
 
 
 @asynccontextmanager
-async def page_of(registry: Registry, folder: Path, *flags: str, height: int = 800) -> AsyncIterator[Browser]:
-    """The page that ``fleetctl web`` opens for the cluster that this registry knows, when it has been drawn."""
-    socket = folder / f"socket-{time.monotonic_ns()}"
-    runner = make_runner(make_app(registry, "f" * 32))
-    await runner.setup()
-    await web.UnixSite(runner, str(socket)).start()
-    command = ("-m", "flotilla.cli.fleetctl.main", f"--endpoint=unix://{socket}", "web", "--no-browser", *flags)
+async def open_page(socket: Path, *flags: str, height: int = 800) -> AsyncIterator[Browser]:
+    """The page that ``flotilla web`` opens for the API at this socket, when it has been drawn."""
+    command = ("-m", "flotilla.cli.flotilla.main", f"--endpoint=unix://{socket}", "web", "--no-browser", *flags)
     process = await asyncio.create_subprocess_exec(
         sys.executable, *command, cwd=ROOT / "src", stdout=asyncio.subprocess.PIPE
     )
@@ -65,6 +57,19 @@ async def page_of(registry: Registry, folder: Path, *flags: str, height: int = 8
     finally:
         process.kill()
         await process.communicate()
+
+
+@asynccontextmanager
+async def page_of(registry: Registry, folder: Path, *flags: str, height: int = 800) -> AsyncIterator[Browser]:
+    """The page for the cluster that this registry knows."""
+    socket = folder / f"socket-{time.monotonic_ns()}"
+    runner = make_runner(make_app(registry, "f" * 32))
+    await runner.setup()
+    await web.UnixSite(runner, str(socket)).start()
+    try:
+        async with open_page(socket, *flags, height=height) as page:
+            yield page
+    finally:
         await runner.cleanup()
 
 
@@ -171,24 +176,13 @@ async def test_a_page_without_write_has_nothing_to_press(cluster: SimulatedClust
         assert "Rebalance" in await page.js(buttons)
 
 
-async def test_applications_show_their_releases_and_no_name_is_cut(cluster: SimulatedCluster, tmp_path: Path) -> None:
+async def test_no_name_is_cut(cluster: SimulatedCluster, tmp_path: Path) -> None:
     await cluster.add_machines(*map(machine, (1, 2, 3)))
     await cluster.put("the-shop-of-the-company-background-worker-announce@1.service", machine(1).id)
-    first = ReleaseStatus(1, "deployed", created=1, author="ada@laptop", changes=(Change("shop-web", "create"),))
-    second = ReleaseStatus(2, "rolled-back", created=2, changes=(Change("shop-web", "update", "image"),), message="<b>")
-    key, shown = cluster.keys.application("shop"), "document.querySelector('#applications').innerText"
-    await cluster.write(op_put(key, encode_record(Application("shop", (first,)))))
     async with page_of(cluster, tmp_path) as page:
-        assert (await page.js(shown)).split("\n")[1:5] == ["shop", "release 1, current", "deployed", "create web"]
         assert await page.js(
             "[...document.querySelectorAll('.unit span')].map((one) => one.scrollWidth <= one.clientWidth)"
         ) == [True]
-        await page.js("document.querySelector('#applications summary').click()")
-        await cluster.write(op_put(key, encode_record(Application("shop", (first, second)))))
-        await page.until(f"{shown}.includes('update web (image): <b>')")
-        assert "ada@laptop" in await page.js(shown), "it stays unfolded"
-        await cluster.write(op_delete(key))
-        await page.until("document.querySelector('#applications').hidden")
 
 
 async def test_what_is_wrong_comes_first(cluster: SimulatedCluster, tmp_path: Path) -> None:
@@ -268,14 +262,13 @@ async def test_on_a_phone(cluster: SimulatedCluster, tmp_path: Path, dark: bool)
         assert (brightness < 0.2) is dark
 
 
-async def test_the_picture_of_the_readme(cluster: SimulatedCluster, tmp_path: Path) -> None:
+async def test_a_unit_moves_and_another_shows_its_journal(cluster: SimulatedCluster, tmp_path: Path) -> None:
     names = ("oslo-1", "oslo-2", "oslo-3", "bergen-1", "bergen-2", "bergen-3")
     machines = {name: machine(number, name) for number, name in enumerate(names, 1)}
     cluster.members = {f"https://{machines[name].ip}:2379": True for name in ("oslo-1", "oslo-2", "bergen-1")}
     await cluster.add_machines(*machines.values())
     await cluster.write(*_demo(cluster, {name: one.id for name, one in machines.items()}))
     async with page_of(cluster, tmp_path, height=660) as page:
-        await page.js("document.querySelector('#name').textContent = 'shop'")
         await cluster.kill(machines["bergen-2"].id, ("mail.service", "node-exporter.service", "shop-web@3.service"))
         await page.until("document.querySelector('.machine.gone')")
         await cluster.put("shop-web@3.service", machines["oslo-3"].id)
@@ -284,9 +277,6 @@ async def test_the_picture_of_the_readme(cluster: SimulatedCluster, tmp_path: Pa
         cluster.journal = INVOICES
         await page.js(click("invoices"))
         await page.until("document.querySelector('.journal').textContent.includes('Failed')")
-        await asyncio.sleep(1)  # until marks have moved to their places
-        picture = Path(os.environ.get("PICTURE", tmp_path / "page.png"))
-        assert 10_000 < await page.picture(picture) < 200_000
 
 
 def _demo(cluster: SimulatedCluster, ids: dict[str, str]) -> list[dict[str, object]]:

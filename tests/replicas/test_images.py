@@ -7,14 +7,17 @@ from __future__ import annotations
 
 import json
 import os
-import shlex
 import subprocess
+from argparse import Namespace
+from contextlib import closing
 
 from support import debian
 from support.on_one_host import Project, script
 from support.wait import wait
 
-from flotilla.deploy.build import run_build
+from flotilla.cli.flotilla.context import Context
+from flotilla.common.releases import ClusterMachine
+from flotilla.deploy.build import stream_build
 from flotilla.spec.deployment import Build
 
 FROM = "FROM flotilla/busybox:1\n"
@@ -27,7 +30,8 @@ def test_a_build_has_buildkits_syntax_its_secrets_and_the_modes_of_files(project
     project.write({"app/.dockerignore": "key", "Dockerfile.dockerignore": "other", "app/other": ""})
     (project.folder / "app/key").chmod(0o600)
     build = Build("kit:1", str(project.folder / "app"), "../Dockerfile", secrets={"word": "hush"})
-    run_build(build, lambda words: [*project.lab.ssh(project.host), shlex.join(words)])
+    with closing(Context(Namespace(cluster=str(project.lab.folder / "pki/fleetctl.conf")))) as context:
+        stream_build(context.session.client, build, ClusterMachine(project.lab.machine_id(project.host)))
     seen = project.on("docker run --rm --network=none kit:1 sh -c 'ls -A /app; stat -c %a /app/key; cat /word'")
     assert seen.split() == [".dockerignore", "key", "600", "hush"]
     assert not project.on("find /var/tmp /dev/shm -maxdepth 1 -name 'flotilla-build.*'")

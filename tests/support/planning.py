@@ -107,6 +107,9 @@ class StillCluster(Cluster):
     files: list[FileContent] = dataclasses.field(default_factory=list)
     labels: dict[str, Sequence[str]] = dataclasses.field(default_factory=dict)
 
+    def list_secrets(self, application: str) -> tuple[()]:
+        return ()
+
     def state(self, application: str) -> ClusterState:
         machines = tuple(
             ClusterMachine(one.machine, one.name, self.address, subnet="" if one.name in self.outside else SUBNET)

@@ -28,22 +28,22 @@ class Project:
             (self.folder / name).parent.mkdir(exist_ok=True)
             (self.folder / name).write_bytes(content.encode() if isinstance(content, str) else content)
 
+    def start(self, *words: str, **pipes: Any) -> subprocess.Popen[Any]:
+        """Start the command, with the arguments of ``Popen``."""
+        cluster = {"PATH": docker_compose.path(), "FLEETCTL_CLUSTER": str(self.lab.folder / "pki/fleetctl.conf")}
+        command = [str(PROGRAMS / "flotilla"), "-p", self.name, *words]
+        return subprocess.Popen(command, cwd=self.folder, env={**os.environ, **cluster}, **pipes)
+
     def flotilla(self, *words: str, fails: bool | None = False) -> str:
         """Run the command and return its output; it may succeed or fail if ``fails`` is None."""
-        cluster = {"PATH": docker_compose.path(), "FLEETCTL_CLUSTER": str(self.lab.folder / "pki/fleetctl.conf")}
-        done = subprocess.run(
-            [PROGRAMS / "flotilla", "-p", self.name, *words],
-            cwd=self.folder,
-            env={**os.environ, **cluster},
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            timeout=600,
-            check=False,
-        )
-        assert fails in (None, bool(done.returncode)), done.stdout
-        return done.stdout
+        pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        with self.start(*words, **pipes, text=True) as process:
+            try:
+                said = str(process.communicate(timeout=600)[0])
+            finally:
+                process.kill()
+        assert fails in (None, bool(process.returncode)), said
+        return said
 
     def up(self, *words: str, fails: bool = False, **services: Any) -> str:
         if services:

@@ -132,7 +132,7 @@ def test_no_rollback_may_be_asked_for_on_the_command_line(fleet: Fleet) -> None:
     fleet.cluster.fail("example/image:1")
     code, output = fleet.deploy({"name": "web"}, service_rollback="false")
     assert code == 2
-    assert "web@1.service failed" in output
+    assert "web-1 failed" in output
     assert "web@1.service" in fleet.units()
 
 
@@ -148,7 +148,7 @@ def test_a_replica_that_waits_for_its_machine_fails_the_play_and_rolls_nothing_b
     )
     code, output = fleet.deploy(database, {"name": "web"})
     assert code == 2
-    assert "db@1.service has no machine to run on" in output, output
+    assert "db-1 has no machine to run on" in output, output
     assert fleet.units()["web@1.service"] == "launched"
     assert fleet.deploy(database, {"name": "web"}, service_allow_downtime=True)[0] == 0
 

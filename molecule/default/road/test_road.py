@@ -134,7 +134,7 @@ def test_an_update_and_its_rollback_fail_no_request(road: Road) -> None:
     with undo_edits(road):
         road.update()
     with road.visitors.keep_visiting() as traffic:
-        road.flotilla("rollback", "--force", "--wait")
+        road.flotilla("rollback", "--yes", "--wait")
     new, road.version = road.version, old
     assert (traffic.failures, traffic.versions) == ([], {old, new})
     assert "rollback to" in road.flotilla("history").splitlines()[-1]

@@ -131,6 +131,8 @@ def test_no_port_is_open_that_nobody_asked_for(host: Host) -> None:
         ("tcp", address, 2380, "etcd"),
         # renews certificates of other machines
         ("tcp", address, 2382, "systemd"),
+        # streams, for machines that are present
+        ("tcp", "any", 62100, "fleetd"),
         # answers nobody who has no key of a machine
         ("udp", "any", 51871, "wireguard-go"),
         # the kernel's VXLAN for published ports, which cannot be bound to the tunnel: the rule below closes it

@@ -199,6 +199,12 @@ argument_specs:
           A systemd calendar event, such as V(daily) or V(*-*-* 03:30:00), at which the container runs to completion, on
           one machine or on each (C(global)). Its unit is called C(NAME.service), its timer C(NAME.timer).
         type: str
+      time_limit:
+        description: >-
+          How long a run of a job with C(schedule) may take, such as V(90s), V(15m) or V(2d). It is then stopped, and
+          counts as failed.
+        type: str
+        default: "12h"
       environment:
         description: >-
           Environment variables. Operators can read them in releases; passwords belong in C(secret_environment). Write

@@ -37,6 +37,12 @@ def name_replica(unit: StoredUnit) -> str:
     return "-".join(filter(None, (short_name(unit.application, unit.service), instance_of(unit.name))))
 
 
+def name_replicas(application: str, units: Iterable[str]) -> str:
+    """Return what people call the replicas with these units. A unit of no application keeps its name."""
+    names = (short_name(application, one).removesuffix(".service").replace("@", "-") for one in units)
+    return ", ".join(names if application else units)
+
+
 def explain_missing(application: str) -> str:
     """Return the error for an application that the cluster does not have."""
     return f"the cluster has no application {application}: deploy it with 'flotilla up', or see 'flotilla ls'"

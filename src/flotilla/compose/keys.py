@@ -87,7 +87,7 @@ KEYS: dict[str, Key] = {
     "name": Key("name of the application (`service_application`), with which the names of its services begin"),
     "version": Key("no effect, as with docker compose"),
     "include": _RESOLVED,
-    "jobs.*": Key("a service with `schedule`. Runs that are missed are skipped, and none begins beside another one"),
+    "jobs.*": Key("a service with `schedule`. A missed run is made up once, and no two overlap"),
     "models.*": _refused("run the model as a service"),
     "networks.*": Key("its services reach one another by name, at any port and from any machine; others do not"),
     "networks.*.attachable": _ignored("only services and `flotilla run` can join a network", False),

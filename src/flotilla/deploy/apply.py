@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError
-from ..client.service_names import service_name, short_name
+from ..client.service_names import name_replica, name_replicas, service_name, short_name
 from ..common import releases
 from ..common.data_calls import ListBackups
 from ..common.machine_calls import ListOutdatedUnits
@@ -182,7 +182,10 @@ class _Run:
         certificates = [one for one in files.files_of(deploy.deployment) if one.name in replaced] if replaced else []
         self._other_changes += [f"the certificate {file.name} is replaced" for file in certificates]
         if self._options.dry_run:
-            self._other_changes += [f"{unit} is restarted for its environment file" for unit, _on in self._outdated]
+            self._other_changes += [
+                f"{name_replicas(self._name, [unit])} is restarted for its environment file"
+                for unit, _on in self._outdated
+            ]
             return Outcome(self._state, plan, None, self._other_changes)
         status = self._release(deploy, plan, has_new_files=bool({*plan.new_files} - replaced))
         # last, as a certificate has no versions: it is served at once, and the one before is gone
@@ -296,9 +299,9 @@ class _Run:
             reports = self._cluster.ask(MachineRequest.of(ListOutdatedUnits()))
             self._outdated = self._list_outdated(reports)
         for unit, machine in sorted(self._outdated):
-            self._observer.note(f"Restarting {unit}, as an environment file has changed")
+            self._observer.note(f"Restarting {name_replicas(self._name, [unit])}, as an environment file has changed")
             self._cluster.restart(unit, machine, plan.release.timeout + 60)
-            self._other_changes.append(f"{unit} is restarted for its environment file")
+            self._other_changes.append(f"{name_replicas(self._name, [unit])} is restarted for its environment file")
         if self._outdated:
             await_network(self._cluster, self._name)
 
@@ -308,9 +311,9 @@ class _Run:
             return
         state = self._cluster.state(self._name) if has_released else self._state
         down = [
-            f"unit {one.name} has no machine to run on: {one.reason}"
+            f"{name_replica(one)} has no machine to run on: {one.reason}"
             for one in state.own_units
             if one.unplaced and one.state == "launched"
         ]
         if down:
-            raise CtlError(f"{'; '.join(down[:5])}; all other units are as wanted")
+            raise CtlError(f"{'; '.join(down[:5])}; all other replicas are as wanted")

@@ -27,6 +27,6 @@ class ReleaseFailedError(CtlError):
         what = "failed, and was not rolled back" if status.state == FAILED else "was rolled back"
         self.summary = f"Release {status.number} of {application} {what}: {status.message}{status.migrations_note}"
         super().__init__(
-            "\n  ".join([f"{self.summary}; its log ends with:", *status.logs]) if status.logs else self.summary
+            "\n  ".join([f"{self.summary}; its journal ends with:", *status.logs]) if status.logs else self.summary
         )
         self.status = status

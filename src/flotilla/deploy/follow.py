@@ -16,6 +16,7 @@ from dataclasses import replace
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError, RejectedError, UnreachableError
+from ..client.service_names import name_replicas
 from ..common import codec
 from ..common.connections import Firewall
 from ..common.machine_calls import ReportNetwork, decode_results
@@ -239,7 +240,7 @@ def await_standby(cluster: Cluster, application: str, note: Callable[[str], None
     units, end = _await_copy(cluster, application, note), time.monotonic() + START_SECONDS
     while down := [one.name for one in cluster.state(application).own_units if one.name in units and not one.up]:
         if time.monotonic() > end:
-            hint = f"see 'fleetctl explain {down[0]}'"
-            raise CtlError(f"{application} has its standby copy, but {', '.join(down)} has not come up again: {hint}")
+            hint = f"{name_replicas(application, down)} has not come up again: see 'flotilla ps'"
+            raise CtlError(f"{application} has its standby copy, but {hint}")
         time.sleep(0.3)
     await_network(cluster, application)

@@ -99,7 +99,7 @@ def change_secrets(
         raise CtlError(f"{'; '.join(error.errors) if isinstance(error, RefusedError) else error}\n{kept}") from None
 
 
-def restart(cluster: Cluster, state: ClusterState, words: Sequence[str], dry_run: bool) -> list[str]:
+def restart(cluster: Cluster, state: ClusterState, words: Sequence[str], options: Options) -> list[str]:
     """Restart the running replicas of services, or of all, in turn; returns their names. Raises CtlError."""
     check_unlocked(require_application(state).application)
     services = choose_services(state, words)
@@ -116,8 +116,8 @@ def restart(cluster: Cluster, state: ClusterState, words: Sequence[str], dry_run
     ]
     if placeless := [name_replica(one) for one in units if not one.replicas]:
         raise RefusedError([f"{', '.join(placeless)} has no machine: see 'flotilla ps'"])
-    for unit, replica in () if dry_run else [(one, own) for one in units for own in one.replicas]:
-        cluster.restart(unit.name, replica.machine, state.release.timeout + 60)
+    for unit, replica in () if options.dry_run else [(one, own) for one in units for own in one.replicas]:
+        cluster.restart(unit.name, replica.machine, max(options.policy.timeout, state.release.timeout) + 60)
         await_network(cluster, state.application.name)  # before the next one stops
     return [*map(name_replica, units)]
 

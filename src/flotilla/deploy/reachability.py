@@ -157,9 +157,9 @@ def _advise_on_service(address: Address, findings: Sequence[Finding]) -> Iterato
         listening = f" and listens at 0.0.0.0:{route.target}{'/udp' * (route.mode == 'udp')}" if route.target else ""
         yield f"check that {address.service} is healthy{listening}: see 'flotilla ps' and 'flotilla logs'"
     if any(one.outcome == c.NO_TLS for one in failed):
-        yield f"the proxy has no certificate for {route.host}: see 'fleetctl notices'"
+        yield f"the proxy has no certificate for {route.host}: see 'flotilla status'"
     if address.floating and failed and not any(one.probe.target for one in failed):
-        yield f"the floating address {address.floating} leads to no machine that answers: see 'fleetctl notices'"
+        yield f"the floating address {address.floating} leads to no machine that answers: see 'flotilla status'"
 
 
 def _conclude(address: Address, findings: Sequence[Finding], suspects: Mapping[Firewall, list[Finding]]) -> Verdict:

@@ -46,4 +46,4 @@ def warn_of_migrations(state: ClusterState, number: int) -> list[str]:
 
 def warn_of_secrets(names: Sequence[str]) -> list[str]:
     """Return a sentence if a release has earlier values of these secrets."""
-    return [f"The secrets {', '.join(names)} get their earlier values, until the next deployment."] * bool(names)
+    return [f"These secrets get their earlier values, until the next deployment: {', '.join(names)}."] * bool(names)

@@ -10,8 +10,8 @@ import logging
 import os
 import signal
 import socket
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import closing, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import NamedTuple
 
@@ -30,7 +30,7 @@ from ..fleetd.streams.link import (
 from ..spec.container import ContainerConfig
 from ..spec.replica import OneOff, ReplicaSpec
 from .containers import is_alive
-from .engine import Attachment, split_frames
+from .engine import Attachment, RefusalError, split_frames
 from .factory import Factory
 from .figures import Meter
 from .inspection import JOINS_LABEL, RUN_LABEL, Inspection
@@ -129,10 +129,12 @@ class Streams:
             case calls.IsFolder(path):
                 return int(not await self._engine.is_folder(container.id, path))
             case calls.ReadArchive(path):
-                async with self._engine.read_archive(container.id, path) as read:
-                    await run_beside(send_output(channel, calls.OUTPUT, read), discard_input(channel))
+                with _naming(path):
+                    async with self._engine.read_archive(container.id, path) as read:
+                        await run_beside(send_output(channel, calls.OUTPUT, read), discard_input(channel))
             case calls.WriteArchive(path):
-                await self._engine.write_archive(container.id, path, _read_input(channel))
+                with _naming(path):
+                    await self._engine.write_archive(container.id, path, _read_input(channel))
         return 0
 
     async def _find(self, unit: str, must_run: bool) -> Inspection:
@@ -211,6 +213,15 @@ class Streams:
         with closing(writer):
             await run_beside(send_output(channel, calls.OUTPUT, reader.read), pass_input(channel, writer))
         return 0
+
+
+@contextmanager
+def _naming(path: str) -> Iterator[None]:
+    """Add a path to the engine's errors, as podman's do not have it."""
+    try:
+        yield
+    except RefusalError as error:
+        raise OSError(f"{path}: {error}") from None
 
 
 async def _read_input(channel: Channel) -> AsyncIterator[bytes]:

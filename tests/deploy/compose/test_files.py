@@ -190,7 +190,7 @@ services:
         (
             ["services: {a: {image: x, depends_on: [b]}, b: {image: x, profiles: [p]}}"],
             'service "a" depends on undefined service "b".*:'
-            " if that service has a profile, add the profile to COMPOSE_PROFILES",
+            " if that service has a profile, give it with --profile or COMPOSE_PROFILES",
         ),
         (["services: {a: {imge: x}}"], "services.a .*imge.* not allowed: correct or remove the key"),
         (

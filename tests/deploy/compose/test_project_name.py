@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from support import docker_compose
 
-from flotilla.compose.config import read_config
+from flotilla.compose.config import Selection, read_config
 from flotilla.compose.project_name import find_plain_name
 
 SERVICES = "services:\n  web:\n    image: a\n    environment:\n      name: other\n"
@@ -39,6 +39,6 @@ def test_the_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, files: dict[s
     (folder := tmp_path / "_My Shop.v2").mkdir()
     for name, text in files.items():
         (folder / name).write_text(text)
-    assert find_plain_name([str(folder)]) == (read_config([str(folder)], ".", "", {}).name if is_plain else "")
+    assert find_plain_name([str(folder)]) == (read_config(Selection([str(folder)])).name if is_plain else "")
     monkeypatch.setenv("COMPOSE_PROJECT_NAME", "other")
     assert not find_plain_name([str(folder)])

@@ -99,7 +99,7 @@ class Upstream:
         return client.open(method, path, timeout)
 
     def roll_back(self, application: str, number: int, base: str) -> dict[str, object]:
-        """Return the ``sentences`` that a person has to agree to, and their ``base``; with that, the new ``release``."""
+        """Return the ``sentences`` that a person has to agree to and their ``base``; with that, the ``release``."""
         from ...client.applications import Cluster
         from ...deploy import follow
         from ...spec.request import ReleaseRequest, RollBack

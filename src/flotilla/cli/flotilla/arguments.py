@@ -203,7 +203,7 @@ def _add_volume(parent: argparse.ArgumentParser) -> None:
     )
     move = verb("move", "move a volume and its services to another machine", "move shop_data node-2")
     move.add_argument("name", metavar="VOLUME")
-    move.add_argument("to", nargs="?", default="", metavar="MACHINE", help="default: the one with the fewest units")
+    move.add_argument("to", nargs="?", default="", metavar="MACHINE", help="default: the one with the fewest replicas")
     move.add_argument("--dry-run", action="store_true", help="show what would move and stop, and change nothing")
     move.add_argument("--cancel", action="store_true", help="end its move; it stays where it is")
     cp = verb("cp", "copy a folder or volume into a volume, or one out", "cp ./data shop_data:", "volume_copy")
@@ -255,7 +255,7 @@ def _add_secret(parent: argparse.ArgumentParser) -> None:
     remove = verb("rm", "remove secrets that nothing uses, after asking", "rm OLD_TOKEN")
     remove.add_argument("names", nargs="+", metavar="NAME")
     remove.add_argument("-y", "--yes", action="store_true", help="do not ask")
-    verb("export", "print all values as a file of Ansible Vault, for an administrator", "export >secrets.yml")
+    verb("export", "ask for a passphrase, and print all values as a file of Ansible Vault", "export >secrets.yml")
 
 
 def _add_daily(verb: Callable[..., argparse.ArgumentParser]) -> None:

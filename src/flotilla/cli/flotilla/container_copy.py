@@ -84,6 +84,8 @@ def _copy_out(context: Context, target: Target, path: str, destination: str) -> 
         return
     is_into = os.path.isdir(destination)
     folder = Path(destination if is_into else os.path.dirname(destination.rstrip("/")) or ".")
+    if not folder.is_dir():
+        raise CtlError(f"there is no folder {folder} on this computer: create it first")
     # what a container gives is unpacked by itself first, so that no link in it leads to a file of the user's
     staging = Path(tempfile.mkdtemp(prefix=".flotilla-cp-", dir=folder))
     try:

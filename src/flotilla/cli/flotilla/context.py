@@ -109,6 +109,7 @@ class Context:
         from ...deploy.errors import RefusedError
 
         secrets: list[str] = []
+        config = None
         # Most applications have none, and an ssh tunnel takes as long as docker compose does.
         try:
             with _in_background(lambda: secrets.extend(self._list_secrets())):
@@ -116,7 +117,7 @@ class Context:
         except RefusedError:
             if not secrets:
                 raise
-        return self.sources.read_compose(secrets) if secrets else config
+        return self.sources.read_compose(secrets) if secrets or config is None else config
 
     def read_ahead(self, meanwhile: Callable[[], object]) -> Config:
         """Return :attr:`config`, and call a function while ssh and docker compose work for it. Raises CtlError."""

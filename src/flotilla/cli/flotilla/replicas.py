@@ -87,7 +87,8 @@ def _start(context: Context, units: Sequence[StoredUnit]) -> int:
 
 def _tell(context: Context, units: Sequence[StoredUnit], done: str) -> None:
     for service in dict.fromkeys(unit.service for unit in units):
-        out(f"{short_name(context.name, service)} {done}")
+        is_job = any(unit.service == service and unit.name.endswith(".timer") for unit in units)
+        out(f"{'the schedule of ' * is_job}{short_name(context.name, service)} {done}")
 
 
 def restart_command(context: Context) -> int:

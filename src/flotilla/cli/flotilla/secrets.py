@@ -30,7 +30,7 @@ from .show import format_minute, print_records
 def _read_hidden(prompt: str) -> str:
     """Return what is typed unseen, or else all of the input without the end of its last line."""
     if sys.stdin.isatty():
-        with suppress(EOFError):
+        with suppress(EOFError):  # an empty value is refused
             return getpass.getpass(f"{prompt}: ")
         return ""
     try:
@@ -123,7 +123,7 @@ def rm_command(context: Context) -> int:
     err("Volumes and backups that were made with a secret may be of no use without it.")
     confirm(context, f"Remove {', '.join(change.remove)} for good?")
     operations.change_secrets(context.cluster, context.name, change, Options())
-    out(f"{', '.join(change.remove)} of {context.name} is removed.")
+    out(f"Removed {', '.join(change.remove)} of {context.name}.")
     return 0
 
 

@@ -13,6 +13,7 @@ from contextlib import closing
 
 from ...client import wait
 from ...client.errors import CtlError
+from ...client.service_names import name_replicas
 from ...client.session import err, out, tell
 from ...common.machine_calls import RunVolumeTasks
 from ...common.machine_requests import MachineRequest, VolumeReport, VolumeTask
@@ -131,11 +132,12 @@ def inspect_command(context: Context) -> int:
 def _tell_plan(plan: MovePlan, status: VolumeStatus) -> None:
     for one in plan.volumes:
         tell(f"move  {one.name}  {size_text(one.size)}  {status.host} -> {plan.host}")
+    users = name_replicas(status.volume.application, plan.units)
     if plan.units and plan.by_snapshots:
-        tell(f"{', '.join(plan.units)} will stop for the last snapshot: for 2 to 4 s beside the restart.")
+        tell(f"{users} will stop for the last snapshot: for 2 to 4 s beside the restart.")
     elif plan.units:
         tell(
-            f"{', '.join(plan.units)} will run during the first copy, and stop for the last one: for about 2 s beside"
+            f"{users} will run during the first copy, and stop for the last one: for about 2 s beside"
             f" the restart, and up to {plan.longest_pause} s if all files keep changing."
         )
 
@@ -187,7 +189,7 @@ def _follow_move(context: Context, plan: MovePlan, status: VolumeStatus) -> int:
     except MoveFailedError as error:
         raise CtlError(str(error)) from None
     if failed := await_units(context, plan.units):
-        err(f"{name} is on {plan.host} now, but not all of its units are up.")
+        err(f"{name} is on {plan.host} now, but not all of its replicas are up.")
         return failed
     if status.volume.application and plan.units:
         await_network(context.cluster, status.volume.application)
@@ -217,7 +219,7 @@ def _describe_loss(status: VolumeStatus) -> str:
     )
     if status.units:
         effect = "will start without them" if status.is_lost else "uses it, so this is refused unless it is empty"
-        parts.append(f"{', '.join(status.units)} {effect}")
+        parts.append(f"{name_replicas(status.volume.application, status.units)} {effect}")
     return f"{said}: {'; '.join(parts)}"
 
 

@@ -47,6 +47,8 @@ class JobRuns:
         self._agent, self._assigned, self._find_next, self._ends = agent, agent.assignments, find_next, Path(ends)
         self._records: dict[str, JobRecord] = {}
         """As etcd has them."""
+        self._retry_at: dict[str, float] = {}
+        """Of jobs that were made up. A start that is skipped changes the unit's state, which brings the next look."""
         self._changed, self._writing = asyncio.Event(), asyncio.Lock()
 
     def on_state(self, name: str) -> None:
@@ -122,7 +124,10 @@ class JobRuns:
             if name not in self._agent.local:
                 del self._records[name]
         is_timer_up = not self._agent.states.is_at_rest(name_timer(name))
-        if timer and is_timer_up and 0 < record.due <= now - LATE_SECONDS and self._agent.states.is_at_rest(name):
+        self._retry_at = {job: at for job, at in self._retry_at.items() if at > time.monotonic()}
+        is_late = 0 < record.due <= now - LATE_SECONDS and name not in self._retry_at
+        if timer and is_timer_up and is_late and self._agent.states.is_at_rest(name):
+            self._retry_at[name] = time.monotonic() + LOOK_SECONDS
             log.info("job %s has missed its run at %s, which is made up now", name, time.ctime(record.due))
             await self._agent.systemd.start(name)
 

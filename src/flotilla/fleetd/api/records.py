@@ -55,14 +55,8 @@ def _notices(kv: KV) -> Json:
 
 
 def _application(kv: KV) -> Json:
-    """``releases`` are in the order of their numbers; ``current`` is the number of the one that runs, or 0."""
-    history = decode_record(Application, kv.key, kv.value)
-    fields = ("number", "state", "created", "author", "commit", "message")
-    releases = [
-        {"summary": one.summary(history.name), **{field: getattr(one, field) for field in fields}}
-        for one in history.releases
-    ]
-    return {"current": history.base[1], "releases": releases}
+    """Return the number of the release that runs, or 0. The page reads ``/overview`` whenever this record comes."""
+    return {"current": decode_record(Application, kv.key, kv.value).base[1]}
 
 
 def _text(kv: KV) -> str:

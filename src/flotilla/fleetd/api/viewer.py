@@ -104,7 +104,7 @@ _APPLICATION = _record(
     hosts=_each(_show),
 )
 _RECORDS: dict[str, Filter] = {
-    "application": _record("current", releases=_RELEASE),
+    "application": _record("current"),
     "drain": _show,
     "metadata": _show,
     "notices": _record(etcd=_each(_show), machines=_each(_show), notices=_keep_of_notices),

@@ -58,6 +58,14 @@ def is_versioned(name: str) -> bool:
     return "@" in name
 
 
+def _list_versions(release: bytes) -> list[str]:
+    """Return the versions of files that the record of a release lists. No unit has the path of a template."""
+    try:
+        return [name for name in json.loads(release).get("files", ()) if is_versioned(name)]
+    except (ValueError, AttributeError, TypeError):  # no release can be made from it
+        return []
+
+
 def name_secrets_file(application: str) -> str:
     """Return the name of the file with an application's secrets. No service has a capital."""
     return f"{application}/Secrets"
@@ -217,6 +225,7 @@ class FileStore:
         for kind in ("unit", "assign", "release"):
             for kv in (await self.etcd.prefix(self.keys.all(kind))).kvs:
                 used |= references(kv.value.decode("utf-8", "replace"))
+                used.update(_list_versions(kv.value) if kind == "release" else ())
         gone = [name for name in names if name not in used and (alone or f"{name.partition('/')[0]}/" not in used)]
         if not dry_run:
             await e.write(self.etcd, [e.op_delete(self.keys.file(name)) for name in gone])

@@ -237,6 +237,11 @@ async def _validate(name: str, request: ReleaseRequest) -> None:
     for key, text in backups.list_calendars(request.deploy.deployment).items() if request.deploy and not errors else ():
         if not await calendar.find_next(text, int(time.time()) // 86400 * 86400):
             errors.append(backups.explain_calendar_error(key, text))
+    for job in request.deploy.deployment.services if request.deploy and not errors else ():
+        # from the day before: a job may be due once, today, in any zone
+        if job.schedule and not await calendar.find_next(job.schedule, (int(time.time()) // 86400 - 1) * 86400):
+            hint = "write one such as daily or '*-*-* 03:30:00 Europe/Berlin'"
+            errors.append(f"service {job.name}: schedule {job.schedule!r} is no calendar event, or is over: {hint}")
     if errors:
         raise PlanError(*errors)
 

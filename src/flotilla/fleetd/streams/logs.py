@@ -198,7 +198,8 @@ class Gatherer:
             while not watching.done():
                 gathered: list[Part] = []
                 with suppress(TimeoutError):  # to see whether the watch has ended
-                    gathered.append(await asyncio.wait_for(parts.get(), calls.HEARTBEAT))
+                    async with asyncio.timeout(calls.HEARTBEAT):
+                        gathered.append(await parts.get())
                 await asyncio.sleep(0 if parts.full() or len(self._sources) == 1 else HOLD)
                 gathered += [parts.get_nowait() for _ in range(parts.qsize())]
                 if lines := merge(part for part in gathered if not isinstance(part, str)):

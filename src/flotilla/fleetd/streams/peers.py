@@ -16,7 +16,7 @@ import socket
 import ssl
 import subprocess
 from collections.abc import Awaitable, Callable
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 from ... import etcd as e
@@ -119,9 +119,13 @@ class Peers:
         return link
 
     async def _connect_here(self) -> Link:
-        near, far = [Link(*await asyncio.open_connection(sock=one)) for one in socket.socketpair()]
+        with ExitStack() as unused:  # the client may be gone in the meantime
+            ends = [unused.enter_context(one) for one in socket.socketpair()]
+            near, far = [unused.enter_context(closing(Link(*await asyncio.open_connection(sock=one)))) for one in ends]
+            unused.pop_all()
         self._tasks.add(task := asyncio.create_task(self._answer(far)))
         task.add_done_callback(self._tasks.discard)
+        task.add_done_callback(lambda _task: far.close())
         return near
 
     async def _connect(self, machine: str) -> Link:

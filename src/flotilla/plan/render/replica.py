@@ -196,6 +196,7 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> Se
             # "-": a fence kills this command, and the next one must then end the container
             ("ExecStopPost", f"-{PROGRAM} stop %n {grace}"),
             ("ExecStopPost", f"{PROGRAM} kill %n"),
+            # without its note a run counts as cut, which is a notice
             *([("ExecStopPost", f"-{PROGRAM} note-end %n")] if service.schedule else []),
             *_life(service),
             ("TimeoutStopSec", str(grace + 30)),

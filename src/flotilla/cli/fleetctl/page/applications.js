@@ -109,7 +109,7 @@ function serviceRows(application) {
   return [...Map.groupBy((application.replicas ?? []).filter((one) => !one.schedule), ({ service }) => service)].map(([name, replicas]) => {
     const figures = view.figures?.services?.[name], serving = replicas.filter(({ state }) => state !== "completed");
     const troubles = replicas.filter(({ state }) => state !== "running").slice(0, 5).map(({ name: own, state, reason }) => h("p", {}, wrong(`${own} ${state}`, !WELL.includes(state)), reason ? `: ${reason}` : ""));
-    const machines = [...new Set(replicas.map(({ machine }) => machine).filter(Boolean))], restarts = figures?.now?.[2];
+    const machines = [...new Set(replicas.map(({ machine }) => machine).filter(Boolean))].sort(byName), restarts = figures?.now?.[2];
     const about = [machines.length > 4 ? `${machines.length} machines` : machines.join(", "), restarts && `${restarts} restart${restarts > 1 ? "s" : ""} in a day`];
     return [
       h("div", {}, h("b", { textContent: name }), h("p", { textContent: replicas[0].image ?? "" })),

@@ -468,7 +468,7 @@ async function main() {
     try {
       session = await (await ask("GET", "/session")).json();
       $("name").textContent = session.name;
-      if (session.write && !$("rebalance")) $("tools").append(h("button", { id: "rebalance", className: "action", textContent: "Rebalance", onclick: rebalance }));
+      if (session.write && !$("rebalance")) $("tools").append(h("button", { id: "rebalance", className: "action second", textContent: "Rebalance", onclick: rebalance }));
       await follow();
     } catch (error) {
       if (live || !since) since = new Date().toLocaleTimeString();

@@ -1,0 +1,142 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The record of scheduled jobs: no run begins twice, one that never began is made up, and trouble is a notice."""
+
+from __future__ import annotations
+
+import json
+import time
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import pytest
+from fakes import FakeMachine
+from release_cluster import SECONDS
+from shop import Shop
+from support.wait import wait
+from test_stale_states import JOB, deploy_job
+
+from flotilla.client.overview import CUT, FAILED, SUCCEEDED, TIMED_OUT
+from flotilla.fleetd.agent import job_runs
+from flotilla.fleetd.agent.job_runs import JobRuns, RefusedError
+from flotilla.fleetd.cluster.jobs import judge_end
+from flotilla.fleetd.engine.job_notices import GRACE, of_jobs
+
+TIMER = "shop-job.timer"
+
+
+@dataclass
+class Job:
+    """A job whose timer the test plays. ``next_run`` is what its schedule says."""
+
+    shop: Shop
+    next_run: float = field(default_factory=lambda: time.time() + 3600)
+    runs: dict[str, JobRuns] = field(default_factory=dict)
+
+    async def _find_next(self, _schedule: str, _after: float) -> float:
+        return self.next_run
+
+    @property
+    def machine(self) -> FakeMachine:
+        def find() -> FakeMachine | None:
+            alive = (one for one in self.shop.cluster.machines if one.tasks)
+            return next((one for one in alive if TIMER in one.systemd.active), None)
+
+        return wait("its timer", SECONDS, find)
+
+    def on(self, machine: FakeMachine) -> JobRuns:
+        return self.runs.setdefault(machine.id, JobRuns(machine.agent, self._find_next, str(self.shop.folder)))
+
+    def look(self) -> None:
+        self.shop.cluster.run(self.on(self.machine)._look(JOB))
+
+    def begin(self, invocation: str) -> None:
+        self.shop.cluster.run(self.on(self.machine).begin(JOB, invocation))
+
+    def end(self, invocation: str, result: str) -> None:
+        Path(self.shop.folder, JOB).write_text(f"{invocation} {int(time.time())} {result}", "ascii")
+        self.look()
+
+    def fail_over(self) -> None:
+        self.shop.cluster.run(self.machine.die())
+        self.look()
+
+    def list_notices(self, later: float = 0) -> list[str]:
+        image = self.shop.cluster.run(self.shop.cluster.store.read_image())
+        return [one.text for one in of_jobs(image, time.time() + later)]
+
+
+@pytest.fixture
+def job(shop: Shop) -> Job:
+    deploy_job(shop, 1)
+    return Job(shop)
+
+
+def test_ps_and_notices_tell_how_runs_have_ended(job: Job) -> None:
+    job.begin("a1")
+    job.end("a1", "exit-code 3")
+    (shown,) = json.loads(job.shop.ok("ps", "--format=json"))
+    assert (shown["last_run"]["result"], shown["last_run"]["status"]) == (FAILED, 3)
+    assert shown["next_run"] == int(job.next_run)
+    (notice,) = job.list_notices(later=600)
+    assert notice.startswith("job job of shop has failed with status 3 in its run of ")
+
+    job.begin("a2")
+    job.end("a2", "success 0")
+    assert (len(job.list_notices()), job.list_notices(later=600)) == (1, [])
+    (notice,) = job.list_notices(later=3600 + GRACE + 1)
+    assert "has missed its run" in notice
+
+    other = next(one for one in job.shop.cluster.machines if one is not job.machine)
+    with pytest.raises(RefusedError):
+        job.shop.cluster.run(job.on(other).begin(JOB, "a3"))
+
+
+def test_a_run_that_never_began_is_made_up_once(job: Job, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(job_runs, "LATE_SECONDS", 0)
+    job.next_run = time.time() + 2
+    job.look()
+    due, job.next_run = job.next_run, time.time() + 3600
+    job.fail_over()
+    wait("the run to be late", SECONDS, lambda: time.time() > due)
+    job.look()
+    assert job.shop.starts(JOB) == 1
+    job.begin("a1")
+    job.end("a1", "success 0")
+    job.runs.clear()  # another fleetd, which has only the record
+    job.look()
+    assert (job.shop.starts(JOB), job.list_notices()) == (1, [])
+
+
+def test_a_run_that_was_cut_is_not_repeated(job: Job) -> None:
+    job.next_run = time.time() - 60
+    job.look()
+    job.next_run = time.time() + 3600
+    job.begin("a1")
+    job.fail_over()
+    assert job.shop.starts(JOB) == 0
+    (notice,) = job.list_notices()
+    assert "was cut in its run" in notice
+
+
+def test_a_schedule_that_never_comes_is_refused(shop: Shop) -> None:
+    for schedule in ("garbage", "daily Mars/Base", "2020-01-01"):
+        text = f"name: shop\nservices: {{job: {{image: job}}}}\nx-flotilla: {{job: {{schedule: '{schedule}'}}}}"
+        (shop.folder / "compose.yaml").write_text(text)
+        assert f"schedule '{schedule}' is no calendar event, or is over" in shop.refused("up", "--dry-run")
+
+
+@pytest.mark.parametrize(
+    ("note", "result"),
+    [
+        ("a1 5 success 0", SUCCEEDED),
+        ("a1 5 success 143", CUT),
+        ("a1 5 timeout TERM", TIMED_OUT),
+        ("a1 5 signal KILL", CUT),
+        ("a0 5 success 0", CUT),
+        ("", CUT),
+    ],
+)
+def test_only_its_own_note_says_that_a_run_has_succeeded(note: str, result: str) -> None:
+    assert judge_end(note, "a1")[0] == result

@@ -1,0 +1,115 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The secrets of applications, from ``flotilla secret`` to the files on the machines."""
+
+from __future__ import annotations
+
+import io
+import json
+import re
+import sys
+
+import pytest
+import yaml
+from ansible.parsing.vault import VaultLib, VaultSecret
+from shop import WEB, Shop
+
+USES = "environment: {URL: 'db://shop:${PASSWORD}@db'}"
+
+
+def read_files(shop: Shop) -> str:
+    """All that the machine of the first replica has for it."""
+    (machine,) = (one for one in shop.cluster.machines if WEB[0] in one.systemd.active)
+    names = set(re.findall(r"[\w.-]+@\w+", shop.content() + shop.spec().to_json()))
+    return "".join(path.read_text() for path in (machine.directory / "files").rglob("*") if path.name in names)
+
+
+def give_input(monkeypatch: pytest.MonkeyPatch, text: str) -> None:
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(text.encode())))
+
+
+def test_a_secret_reaches_its_service_and_nothing_shows_it(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    shop.write(1, "other: {image: x}", USES)
+    assert "flotilla secret set PASSWORD" in shop.refused("up")
+    give_input(monkeypatch, "canary-1\n")
+    said = [shop.ok("secret", "set", "PASSWORD"), shop.ok("up")]
+    assert "db://shop:canary-1@db" in read_files(shop)
+
+    shop.cluster.run(shop.cluster.store.prune("shop"))
+    said.append(shop.ok("secret", "set", "PASSWORD=canary-2"))
+    assert "Release 2 of shop is up." in said[-1]
+    assert "db://shop:canary-2@db" in read_files(shop)
+    assert shop.starts("shop-other@1.service") == 1
+    assert "keeps its value" in shop.ok("secret", "set", "PASSWORD=canary-2")
+
+    (shop.folder / ".env").write_text("PASSWORD=canary-stale\n")
+    said.append(shop.ok("up"))
+    assert "the cluster's secret is used for PASSWORD, and the local value is not" in said[-1]
+    assert "up to date at release 2" in said[-1]
+    said += [
+        shop.ok("config"),
+        shop.ok("history"),
+        shop.ok("secret", "ls"),
+        shop.ok("up", "--dry-run", "--format=json"),
+    ]
+    stored = shop.cluster.run(shop.cluster.store.etcd.prefix(shop.cluster.store.keys.prefix)).kvs
+    assert not any("canary" in text for text in (*said, *(str(kv.value) for kv in stored)))
+
+    assert "PASSWORD is used by web" in shop.refused("secret", "rm", "--yes", "PASSWORD")
+    assert "get their earlier values, until the next deployment: PASSWORD" in shop.refused("rollback")
+    shop.ok("rollback", "--yes")
+    assert "canary-1" in read_files(shop)
+    shop.ok("down")
+    assert [one["name"] for one in json.loads(shop.ok("secret", "ls", "--format=json"))] == ["PASSWORD"]
+    shop.ok("secret", "rm", "--yes", "PASSWORD")
+    assert shop.files() == []
+
+
+def test_a_generated_value_stays_and_ansible_reads_the_export(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    def export() -> dict[str, str]:
+        give_input(monkeypatch, "a long passphrase")
+        text = VaultLib([("default", VaultSecret(b"a long passphrase"))]).decrypt(shop.ok("secret", "export"))
+        return dict(yaml.load(text, yaml.BaseLoader))
+
+    odd = 'two\nlines, "{{ quoted }}" \\ \U0001f511'
+    shop.write(1)
+    shop.ok("secret", "set", "--generate", "KEY")
+    shop.ok("secret", "set", f"ODD={odd}")
+    first = export()
+    assert re.fullmatch("[A-Za-z0-9]{64}", first["KEY"])
+    assert first["ODD"] == odd
+    assert "keeps its value" in shop.ok("secret", "set", "--generate", "KEY")
+    assert export() == first
+    give_input(monkeypatch, "short")
+    assert "give at least 12" in shop.refused("secret", "export")
+
+
+def test_nothing_is_generated_that_data_may_need(shop: Shop) -> None:
+    shop.up(1, web="environment: {PASSWORD: chosen}")
+    assert "services run with a value of PASSWORD already" in shop.refused("secret", "set", "--generate", "PASSWORD")
+    (shop.folder / ".env").write_text("KEY=local\n")
+    assert "--from-env KEY" in shop.refused("secret", "set", "--generate", "KEY")
+    with (shop.folder / "compose.yaml").open("a") as file:
+        file.write("\nx-flotilla: {backup: {repository: 'sftp:b:/b', password: '${RESTIC}'}}")
+    assert "is the password of the backups" in shop.refused("secret", "set", "--generate", "RESTIC")
+    assert json.loads(shop.ok("secret", "ls", "--format=json")) == []
+
+
+def test_a_secret_in_an_image_is_refused(shop: Shop) -> None:
+    shop.write("${TAG}")
+    shop.ok("secret", "set", "TAG=canary")
+    said = shop.refused("up")
+    assert ("TAG" in said, "image" in said, "canary" in said) == (True, True, False)
+    assert shop.cluster.units() == {}
+
+
+def test_an_external_secret_is_a_file(shop: Shop) -> None:
+    shop.write(1, web="secrets: [api_key]")
+    with (shop.folder / "compose.yaml").open("a") as file:
+        file.write("\nsecrets: {api_key: {external: true}}")
+    assert "flotilla secret set api_key" in shop.refused("up")
+    shop.ok("secret", "set", "api_key=canary")
+    shop.ok("up")
+    assert "/run/secrets/api_key" in shop.spec().to_json()
+    assert "canary" in read_files(shop)

@@ -1,0 +1,125 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The applications on the page, in headless Chromium. ``PICTURE=docs/web.png`` writes the picture of the README."""
+
+from __future__ import annotations
+
+import json
+import math
+import os
+import time
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from ctl_runner import _interruptible  # noqa: F401
+from release_cluster import SECONDS
+from shop import Shop, shop  # noqa: F401
+from support.etcd import EtcdProcess, running_etcd
+from support.wait import wait_async
+from test_page import click, open_page
+from test_streams import ENTRY, write_journalctl
+
+from flotilla.client import stream_calls as calls
+from flotilla.client.overview import SLOT_SECONDS, SLOTS, Figures, ServiceFigures, Usage
+from flotilla.common import codec
+from flotilla.etcd import op_put
+from flotilla.fleetd.cluster.model import encode_record
+from flotilla.fleetd.streams.figures import ReadFigures
+from flotilla.fleetd.streams.link import Link, MachineCall, answer
+from flotilla.fleetd.streams.server import StreamServer
+
+# ruff: noqa: F811
+SHOP = """
+name: shop
+services:
+  web: {image: "shop:1.%d", expose: [8000], deploy: {replicas: 3}}
+  worker: {image: "worker:1.4", deploy: {replicas: 2}}
+  db: {image: "postgres:17", volumes: ["data:/var/lib/postgresql/data"]}
+  report: {image: "worker:1.4"}
+volumes: {data: }
+x-flotilla:
+  web: {listen: [{host: shop.example}]}
+  report: {schedule: daily}
+"""
+ROWS = "[...document.querySelectorAll('#list tbody tr')].map((row) => row.querySelector('button').textContent)"
+
+
+@pytest.fixture(scope="module")
+def etcd_process(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
+    yield from running_etcd(tmp_path_factory.mktemp("etcd"))
+
+
+def make_day(cpu: float, mebibytes: int, per_minute: int) -> ServiceFigures:
+    """Return one machine's figures of a service that is busy by day."""
+
+    def measure(slot: int, minutes: float) -> Usage:
+        load = 0.55 + 0.35 * math.sin(slot / SLOTS * math.tau) + 0.1 * math.sin(slot**2)
+        requests = int(per_minute * minutes * load)
+        errors = requests // 50 if slot % 97 == 0 else 0
+        return Usage(cpu * load, mebibytes * 2**20 * (0.9 + load / 10), 0, requests, errors, requests * load / 20)
+
+    newest = int(time.time() // SLOT_SECONDS)
+    day = {str(slot): measure(slot, SLOT_SECONDS / 60) for slot in range(newest - SLOTS + 1, newest + 1)}
+    return ServiceFigures(measure(newest, 1), day=day)
+
+
+def play_machines(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Give each machine a day of figures, and a journal with one line."""
+    days = {"shop-web": make_day(0.2, 150, 400), "shop-worker": make_day(0.1, 60, 0), "shop-db": make_day(0.05, 200, 0)}
+    own = StreamServer.serve
+
+    async def serve(server: StreamServer, link: Link, call: MachineCall) -> None:
+        async def send_figures() -> int:
+            await link.send(calls.OUTPUT, json.dumps(codec.encode(Figures(days))).encode())
+            return 0
+
+        await (answer(link, send_figures) if call.name == ReadFigures.name else own(server, link, call))
+
+    monkeypatch.setattr(StreamServer, "serve", serve)
+    write_journalctl(shop, monkeypatch, f"case $* in *--follow*) exec sleep 600;; *shop-web*) echo '{ENTRY}';; esac")
+
+
+async def test_an_application_is_shown_and_rolled_back(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    play_machines(shop, monkeypatch)
+    monkeypatch.setenv("LOGNAME", "ada")
+    for version in (3, 4):
+        (shop.folder / "compose.yaml").write_text(SHOP % version)
+        shop.ok("up")
+    (shop.folder / "compose.yaml").write_text("name: wiki\nservices: {app: {image: wiki, ports: ['8080:80']}}")
+    shop.ok("up")
+    async with open_page(shop.cluster.socket, "--write", height=645) as page:
+        await page.until(f"{ROWS}.join() === 'shop,wiki'")
+        assert "shop.example" in await page.js("document.querySelector('#list').innerText")
+        await page.js(click("shop"))
+        await page.until("document.querySelectorAll('.graph path:not([d=\"\"])').length === 9")
+        shown = await page.js("document.querySelector('#application').innerText")
+        assert all(word in shown for word in ("shop:1.4", "3 of 3", "report", "daily", "2, current")), shown
+        await page.until("document.querySelector('#lines').innerText.includes('it says why')")
+        await page.js("document.querySelector('#name').textContent = 'production'")
+        assert 10_000 < await page.picture(Path(os.environ.get("PICTURE", shop.folder / "page.png"))) < 200_000
+
+        await page.js("void (window.confirm = () => true)")
+        await page.js(click("Roll back to 1"))
+        await page.until("document.querySelector('#services').innerText.includes('shop:1.3')")
+        await wait_async("the rollback", SECONDS, lambda: "shop:1.4" not in shop.cluster.running().values())
+
+
+async def test_of_fifty_applications_the_troubled_one_is_first(shop: Shop) -> None:
+    shop.up(1)
+    store, history = shop.cluster.store, shop.cluster.history()
+    for number in range(1, 50):
+        release = replace(history.releases[0], state="failed", message="<b>") if number == 37 else history.releases[0]
+        record = encode_record(replace(history, name=f"pr-{number}", releases=(release,)))
+        shop.cluster.run(store.etcd.txn([], [op_put(store.keys.application(f"pr-{number}"), record)]))
+    async with open_page(shop.cluster.socket) as page:
+        await page.until(f"{ROWS}.length === 50")
+        assert (await page.js(ROWS))[:4] == ["pr-37", "pr-1", "pr-2", "pr-3"]
+        for key in "/shop":
+            await page.press(key)
+        assert await page.js(ROWS) == ["shop"]
+        await page.js(click("shop"))
+        await page.until("document.querySelector('#releases').innerText.includes('1, current')")
+        assert "Roll back" not in await page.js("document.body.innerText"), "it is read-only"
