@@ -178,7 +178,7 @@ class Stream:
     def _exchange(link: _WebSocket, others: list[int], seconds: float) -> tuple[list[bytes], list[int]]:
         """Wait for anything to do; returns the messages that have come, and those of ``others`` that can be read."""
         own = link.socket.fileno()
-        readable, writable, _ = select.select([own, *others], [own] if link.unsent else [], [], seconds)
+        readable, writable, _unused = select.select([own, *others], [own] if link.unsent else [], [], seconds)
         if not readable and not writable:
             raise TimeoutError(f"nothing has come for {seconds:g} s")
         if writable:

@@ -35,8 +35,8 @@ class _Progress:
         self._done += size
         if self._is_live and time.monotonic() > self._drawn_at + 0.1:
             self._drawn_at, part = time.monotonic(), min(self._done / (self._total or 1), 1.0)
-            bar = f"[{'#' * int(_BAR * part):<{_BAR}}] {part:4.0%}  " * bool(self._total)
-            sys.stderr.write(f"\r{bar}{size_text(self._done)}\x1b[K")
+            gauge = f"[{'#' * int(_BAR * part):<{_BAR}}] {part:4.0%}  " * bool(self._total)
+            sys.stderr.write(f"\r{gauge}{size_text(self._done)}\x1b[K")
             sys.stderr.flush()
 
     def close(self) -> None:

@@ -38,7 +38,7 @@ PASSPHRASE_LEAST = 12
 
 
 def _generate() -> str:
-    return "".join(random.choice(string.ascii_letters + string.digits) for _ in range(GENERATED_LENGTH))
+    return "".join(random.choice(string.ascii_letters + string.digits) for _index in range(GENERATED_LENGTH))
 
 
 def seal_vault(values: Mapping[str, str], passphrase: str) -> str:

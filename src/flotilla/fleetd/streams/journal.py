@@ -114,7 +114,7 @@ class EntryParser:
     def _convert(self, entry: Mapping[str, Any]) -> Line:
         key = str(entry.get(SERVICE_FIELD)), str(entry.get(UNIT_FIELD) or entry.get(_OWN_FIELD))
         service, replica = self._labels.get(key) or self._find_label(*key)
-        text = text if type(text := entry.get("MESSAGE")) is str else _read_text(text)
+        text = text if isinstance(text := entry.get("MESSAGE"), str) else _read_text(text)
         return int(entry["__REALTIME_TIMESTAMP"]), service, replica, text[:_LINE_MAX]
 
     def feed(self, data: bytes) -> list[Line]:

@@ -201,7 +201,7 @@ class Gatherer:
                     async with asyncio.timeout(calls.HEARTBEAT):
                         gathered.append(await parts.get())
                 await asyncio.sleep(0 if parts.full() or len(self._sources) == 1 else HOLD)
-                gathered += [parts.get_nowait() for _ in range(parts.qsize())]
+                gathered += [parts.get_nowait() for _index in range(parts.qsize())]
                 if lines := merge(part for part in gathered if not isinstance(part, str)):
                     yield lines
                 for problem in (part for part in gathered if isinstance(part, str)):
