@@ -10,9 +10,13 @@ import typing as t
 from ..plugin_utils._application import ApplicationAction, Values
 
 # isort: split
+from dataclasses import replace
+from functools import partial
+
 from ...src.flotilla.client.applications import Cluster
-from ...src.flotilla.deploy import operations
+from ...src.flotilla.client.service_names import choose_services, name_replica
 from ...src.flotilla.deploy.apply import Options
+from ...src.flotilla.deploy.replicas import Replicas, poll_goals
 
 
 class ActionModule(ApplicationAction):
@@ -23,5 +27,11 @@ class ActionModule(ApplicationAction):
     }
 
     def operate(self, cluster: Cluster, asked: Values, options: Options) -> dict[str, t.Any]:
-        names = operations.restart(cluster, cluster.state(asked["application"]), asked["services"], options)
-        return {"changed": bool(names), "replicas": names}
+        state = cluster.state(name := asked["application"])
+        seconds = max(options.policy.timeout, state.release.timeout)
+        state = replace(state, release=replace(state.release, timeout=seconds))
+        replicas = Replicas(cluster, state, partial(poll_goals, cluster, name, seconds))
+        plan = replicas.plan_restart(choose_services(state, asked["services"]))
+        if not options.dry_run:
+            replicas.restart(plan)
+        return {"changed": True, "replicas": [name_replica(name, one.name) for one in (*plan.stopped, *plan.running)]}

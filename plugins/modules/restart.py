@@ -9,7 +9,8 @@ DOCUMENTATION = r"""
 module: restart
 short_description: Restart the services of an application
 description:
-  - Restarts one replica after the other, as C(flotilla restart) does. It makes no release, and always is a change.
+  - Restarts one replica after the other, and starts those that are stopped, as C(flotilla restart) does.
+  - It makes no release, and always is a change.
   - Run it on one machine of the cluster, with C(run_once).
 extends_documentation_fragment:
   - flotilla.cluster._attributes
@@ -26,7 +27,7 @@ options:
     type: str
     required: true
   services:
-    description: Names of the services. By default all but the jobs.
+    description: Names of the services. By default all. No job is run, but a stopped schedule is resumed.
     type: list
     elements: str
     default: []
@@ -49,7 +50,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 replicas:
-  description: The replicas that were restarted.
+  description: The replicas that were restarted or started.
   returned: success
   type: list
   elements: str

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -18,6 +19,7 @@ from shop import WEB, Shop
 from flotilla.client import stream_calls as calls
 from flotilla.client.overview import Answers, Figures, ServiceFigures, Usage
 from flotilla.common import codec
+from flotilla.fleetd.engine.notices import of_units
 from flotilla.fleetd.releases import rollout
 from flotilla.fleetd.streams.link import Link, MachineCall, answer
 
@@ -56,6 +58,22 @@ def test_profiles_and_files_of_variables_are_those_of_compose(shop: Shop) -> Non
     assert shop.ok("config", "--services").split() == ["web"]
     shop.ok("up", "--env-file", "staging.env", "--profile", "tools")
     assert set(shop.cluster.running().values()) == {"web:7", "debug"}
+    assert '--profile is "tols", which no service has' in shop("up", "--profile", "tols")[1]
+    assert set(shop.cluster.running().values()) == {"web:7", "debug"}
+
+
+def test_commands_and_notices_speak_of_replicas_and_host_names(shop: Shop) -> None:
+    shop.up(1)
+    host = json.loads(shop.ok("ps", "--format=json"))[0]["machine"]
+    said = [shop.ok("restart"), shop.ok("drain", host), shop.ok("undrain", host), shop.ok("stop")]
+    assert (said[0], said[3]) == ("web-1 is restarted\nweb-2 is restarted\n", "web is stopped\n")
+    assert f"Machine {host}/" in said[1]
+    shop.cluster.fail("web:1")
+    said.append(shop.refused("start"))
+    assert "Replica web-1 failed\n  it says why" in said[-1]
+    said.append("\n".join(one.text for one in of_units(shop.cluster.run(shop.cluster.store.read_image()))))
+    assert re.search("replica web-1 of shop has failed on .*: 'flotilla -p shop logs web'", said[-1])
+    assert not re.search(r"(?i)\bunit|\.service|fleetctl|([abc])\1{7}", "".join(said)), said
 
 
 def test_port_stats_and_status(shop: Shop) -> None:
@@ -93,6 +111,8 @@ PLAY = """
   module_defaults:
     group/flotilla.cluster.fleet: {endpoint: "{{ lookup('env', 'FLEETCTL_ENDPOINT') }}"}
   tasks:
+    - flotilla.cluster.restart: {application: shop, services: [web]}
+      register: stopped
     - flotilla.cluster.application_secret: {application: shop, values: {PASSWORD: canary}, generate: [KEY]}
       loop: [1, 2]
       register: secret
@@ -115,7 +135,7 @@ PLAY = """
           - secret.results | map(attribute='names') == [['KEY', 'PASSWORD'], []]
           - (secret.results + rollback.results + scale.results) | map(attribute='changed') == [true, false] * 3
           - tried is changed and tried.release == 2
-          - restart.replicas == ['web-1', 'web-2']
+          - stopped.replicas == restart.replicas == ['web-1', 'web-2']
           - wrong is failed and 'wbe' in wrong.msg
 """
 
@@ -123,6 +143,7 @@ PLAY = """
 def test_ansible_changes_what_the_commands_do(shop: Shop) -> None:
     shop.up(1)
     shop.up(2)
+    shop.ok("stop")
     (shop.folder / "play.yml").write_text(PLAY)
     words = ["-i", "here,", "-c", "local", "-e", f"ansible_python_interpreter={sys.executable}", "-v", "play.yml"]
     done = subprocess.run(

@@ -14,6 +14,9 @@ import pytest
 import yaml
 from ansible.parsing.vault import VaultLib, VaultSecret
 from shop import WEB, Shop
+from test_streams import write_journalctl
+
+from flotilla.plan.secrets import Mask
 
 USES = "environment: {URL: 'db://shop:${PASSWORD}@db'}"
 
@@ -113,3 +116,39 @@ def test_an_external_secret_is_a_file(shop: Shop) -> None:
     shop.ok("up")
     assert "/run/secrets/api_key" in shop.spec().to_json()
     assert "canary" in read_files(shop)
+
+
+@pytest.mark.parametrize(
+    ("keys", "place"),
+    [
+        ("labels: {token: 'a ${KEY}'}", "labels"),
+        ("command: '--password=${KEY}'", "the first word of a command without entrypoint"),
+        ("entrypoint: ['run ${KEY}']", "the first word of entrypoint"),
+        ("healthcheck: {test: [CMD, 'ping ${KEY}']}", "the first word of healthcheck"),
+        ("hostname: '${KEY}'", "hostname"),
+    ],
+)
+def test_a_secret_that_an_engine_would_log_is_refused(shop: Shop, keys: str, place: str) -> None:
+    shop.write(1, web=keys)
+    shop.ok("secret", "set", "KEY=canary")
+    assert f"{place} has the secret KEY" in shop.refused("up")
+    shop.up(1, web="entrypoint: [run], command: '--password=${KEY}', healthcheck: {test: 'ping ${KEY}'}")
+
+
+def test_what_a_program_prints_of_a_secret_is_masked(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    shop.write(1, web=USES)
+    shop.ok("secret", "set", "PASSWORD=canary/1")
+    shop.ok("up")
+    shop.cluster.journal = "cannot connect to db://shop:canary%2F1@db with canary/1"
+    shop.cluster.fail("web:2")
+    shop.write(2, web=USES)
+    entry = {"__REALTIME_TIMESTAMP": "1", "_SYSTEMD_UNIT": WEB[0], "MESSAGE": shop.cluster.journal}
+    write_journalctl(shop, monkeypatch, f"echo '{json.dumps(entry)}'")
+    for said in (shop.refused("up"), shop.ok("history"), shop.ok("logs")):
+        assert "cannot connect to db://shop:${PASSWORD}@db with ${PASSWORD}" in said
+        assert "canary" not in said
+
+
+def test_a_mask_takes_lines_and_longer_values_first_and_leaves_short_ones() -> None:
+    mask = Mask({"A": "password", "B": "password-2", "KEY": 'line "one"\nline two\n', "PIN": "200"})
+    assert mask.apply(r"200 password-2 password line two line \"one\"") == "200 ${B} ${A} ${KEY} ${KEY}"

@@ -27,7 +27,7 @@ from flotilla.client.overview import SLOT_SECONDS, SLOTS, Figures, ServiceFigure
 from flotilla.common import codec
 from flotilla.etcd import op_put
 from flotilla.fleetd.cluster.model import encode_record
-from flotilla.fleetd.streams.figures import ReadFigures
+from flotilla.fleetd.streams.figures import ReadFigures, pack_day
 from flotilla.fleetd.streams.link import Link, MachineCall, answer
 from flotilla.fleetd.streams.server import StreamServer
 
@@ -62,8 +62,8 @@ def make_day(cpu: float, mebibytes: int, per_minute: int) -> ServiceFigures:
         return Usage(cpu * load, mebibytes * 2**20 * (0.9 + load / 10), 0, requests, errors, requests * load / 20)
 
     newest = int(time.time() // SLOT_SECONDS)
-    day = {str(slot): measure(slot, SLOT_SECONDS / 60) for slot in range(newest - SLOTS + 1, newest + 1)}
-    return ServiceFigures(measure(newest, 1), day=day)
+    day = {slot: measure(slot, SLOT_SECONDS / 60) for slot in range(newest - SLOTS + 1, newest + 1)}
+    return ServiceFigures(measure(newest, 1), day=pack_day(day))
 
 
 def play_machines(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -103,7 +103,7 @@ def test_a_run_that_is_cut_has_its_grace_and_is_a_notice(project: Project, by: s
         project.lab.stop(project.host)
         project.lab.revive()
     assert list_events(project, unit) == [f"began {by}", f"ended {by}"]
-    wait("the notice", 90, lambda: f"unit {unit} was stopped" in project.lab.fleetctl("notices", check=False))
+    wait("the notice", 90, lambda: f"job {by} of shop was stopped" in project.lab.fleetctl("notices", check=False))
 
 
 @docker_only
@@ -135,7 +135,7 @@ def test_an_update_that_exits_well_while_it_is_watched_is_rolled_back(project: P
     project.describe({"web": script(IDLE)})
     project.up("--monitor=0")
     project.describe({"web": script("sleep 8")})
-    assert f"was rolled back: Unit {UNIT} exited" in project.flotilla("up", "--wait", fails=True)
+    assert "was rolled back: Replica web-1 exited" in project.flotilla("up", "--wait", fails=True)
     assert project.inspect(WEB)["State"]["Running"]
 
 

@@ -59,6 +59,9 @@ def test_jobs_that_hang_or_fail_are_noticed_and_run_again(project: Project) -> N
     wait("the notices", 120, are_noticed, pause=2)
     began = wait("a run", 60, lambda: find_job(project, "hangs")["last_run"], pause=2)["began"]
     wait("the next run", 60, lambda: find_job(project, "hangs")["last_run"]["began"] > began, pause=2)
+    assert "the run was stopped at its time_limit" in project.flotilla("logs", "hangs")
+    project.flotilla("down")
+    wait("the notices' end", 60, lambda: "job hangs" not in project.flotilla("status", fails=None), pause=2)
 
 
 @contextmanager

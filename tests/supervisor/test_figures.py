@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from flotilla.client.overview import SLOT_SECONDS, SLOTS, Usage
+from flotilla.client.overview import SLOT_SECONDS, SLOTS, ServiceFigures, Usage
+from flotilla.fleetd.streams.figures import add_figures, pack_day, unpack_day
 from flotilla.supervisor import figures, host
 from flotilla.supervisor.figures import Counts, Series, read_cgroup
 
@@ -75,3 +76,10 @@ def test_memory_is_without_the_cache(
     monkeypatch.setattr(host, "PROCESSES", tmp_path)
     monkeypatch.setattr(figures, "CGROUPS", tmp_path)
     assert read_cgroup(7, "abc") == (2.5, 4000)
+
+
+def test_the_days_of_machines_are_added_by_their_times() -> None:
+    now, one = 6_000_000, Usage(cpu=0.5, requests=4)
+    days = ({now - SLOTS: one, now - 2: one}, {now - 2: one, now: one}, {}, {now + 1000: one})
+    added = unpack_day(add_figures([ServiceFigures(day=pack_day(day)) for day in days], now * SLOT_SECONDS).day)
+    assert {slot: point for slot, point in added.items() if any(point)} == {now - 2: Usage(1, requests=8), now: one}

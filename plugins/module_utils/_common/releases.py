@@ -228,7 +228,7 @@ class ReleaseStatus:
             f"{one.action} {one.service.removeprefix(f'{application}-')}" + (f" ({one.detail})" if one.detail else "")
             for one in self.changes
         ]
-        return ", ".join(changes) or "waited for units that were not up"
+        return ", ".join(changes) or "waited for replicas that were not up"
 
     def in_progress(self, application: str) -> str:
         """Return the sentence with which a second deployment is refused while this release changes units."""

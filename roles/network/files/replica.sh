@@ -92,6 +92,7 @@ kill)
 note-end)
     # systemd forgets it at the next start, which may follow at once. A run that was skipped is none.
     [ "${SERVICE_RESULT:-}" != exec-condition ] || exit 0
+    [ "${SERVICE_RESULT:-}" != timeout ] || echo "the run was stopped at its time_limit" >&2
     mkdir -p "$state/job-ends"
     echo "$INVOCATION_ID $(date +%s) ${SERVICE_RESULT:--} ${EXIT_STATUS:--}" >"$state/job-ends/$2"
     ;;

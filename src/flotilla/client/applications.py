@@ -198,18 +198,22 @@ class Cluster:
         request = Request("PATCH", f"/applications/{application}/releases/{number}", {"cancel": reason})
         return _decoded(Application, self._send(request)[0])
 
-    def restart(self, unit: str, machine: str, seconds: float) -> None:
-        """Restart a unit on a machine, and return when systemd says that it is up."""
+    def set_states(self, units: Sequence[str], state: str) -> None:
+        """Give units a desired state, without waiting for it."""
+        self._send(*(Request("PUT", f"/units/{one}", {"name": one, "desiredState": state}) for one in units))
+
+    def _control(self, verb: str, unit: str, machine: str, seconds: float) -> str:
         query = urlencode({"machineID": machine, "format": "json"})
-        answer = self._send(Request("POST", f"/units/{unit}/restart?{query}", seconds=seconds))[0]
-        if answer.get("code"):
-            raise CtlError(f"unit {unit} did not come up after its restart: {str(answer.get('text')).strip()}")
+        answer = self._send(Request("POST", f"/units/{unit}/{verb}?{query}", seconds=seconds))[0]
+        return str(answer.get("text")).strip() or "it has failed" if answer.get("code") else ""
+
+    def restart(self, unit: str, machine: str, seconds: float) -> str:
+        """Restart a unit on a machine, until systemd says that it is up. Returns what the machine says if it is not."""
+        return self._control("restart", unit, machine, seconds)
 
     def run_job(self, unit: str, machine: str) -> str:
         """Run a job on a machine, or join its run, up to the end. Returns what the machine says if that has failed."""
-        query = urlencode({"machineID": machine, "format": "json"})
-        answer = self._send(Request("POST", f"/units/{unit}/start?{query}", seconds=_JOB_SECONDS))[0]
-        return str(answer.get("text")).strip() or "it has failed" if answer.get("code") else ""
+        return self._control("start", unit, machine, _JOB_SECONDS)
 
     def volume_statuses(self) -> Sequence[VolumeStatus]:
         return _decoded(VolumeList, self._send(Request("GET", "/volumes"))[0]).volumes

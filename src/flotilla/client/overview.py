@@ -132,6 +132,17 @@ class Usage(NamedTuple):
     latency: float = 0.0
 
 
+class Day(NamedTuple):
+    """Up to ``SLOTS`` points of :class:`Usage` in a row. They are packed: as objects they take 20 times the memory.
+
+    :ivar first: the time at which the first begins, divided by ``SLOT_SECONDS``
+    :ivar packed: their fields as little-endian floats of 32 bits, in base64
+    """
+
+    first: int = 0
+    packed: str = ""
+
+
 class Answers(NamedTuple):
     """The answers of a few seconds or minutes, which ended ``age`` seconds ago."""
 
@@ -146,13 +157,12 @@ class ServiceFigures:
 
     :ivar now: ``cpu`` and ``memory`` of the last seconds, ``restarts`` of the last day, the others of the last minute
     :ivar total: since the machine's supervisor has begun to count; ``cpu`` in seconds
-    :ivar day: by the time at which it begins, divided by ``SLOT_SECONDS``, each point that has anything
     :ivar answers: the recent ones in samples of seconds, the earlier ones of the day in points
     """
 
     now: Usage = Usage()  # noqa: RUF009 (a tuple)
     total: Usage = Usage()  # noqa: RUF009
-    day: Mapping[str, Usage] = field(default_factory=dict)
+    day: Day = Day()  # noqa: RUF009
     answers: tuple[Answers, ...] = ()
 
 

@@ -5,7 +5,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+import re
+from collections.abc import Collection, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from ..common.unit.name import instance_of, is_template
@@ -13,6 +14,7 @@ from .errors import CtlError
 
 if TYPE_CHECKING:  # they take long to load
     from ..common.releases import ClusterState, Replica, StoredUnit
+    from ..common.unit.records import Unit
 
 _NAME_MAX = 48
 
@@ -32,15 +34,32 @@ def short_name(application: str, service: str) -> str:
     return service.removeprefix(f"{application.lower()}-")
 
 
-def name_replica(unit: StoredUnit) -> str:
-    """Return what people call a replica, as docker compose does: ``web-2``, or ``web`` if it has no number."""
-    return "-".join(filter(None, (short_name(unit.application, unit.service), instance_of(unit.name))))
+def name_replica(application: str, unit: str) -> str:
+    """Return what people call a unit's replica, as docker compose does: ``web-2``, or ``web`` if it has no number.
+
+    A unit of no application keeps its name.
+    """
+    return short_name(application, unit).rpartition(".")[0].replace("@", "-") if application else unit
 
 
 def name_replicas(application: str, units: Iterable[str]) -> str:
-    """Return what people call the replicas with these units. A unit of no application keeps its name."""
-    names = (short_name(application, one).removesuffix(".service").replace("@", "-") for one in units)
-    return ", ".join(names if application else units)
+    """Return the names of the replicas with these units, between commas."""
+    return ", ".join(dict.fromkeys(name_replica(application, one) for one in units))
+
+
+def name_in_cluster(unit: Unit) -> str:
+    """Return what a unit's replica is called beside other applications, as ``web-2 of shop``; "" if it is none."""
+    from ..common.releases import SECTION
+
+    application = next((one.value for one in unit.options if (one.section, one.name) == (SECTION, "Group")), "")
+    return application and f"{name_replica(application, unit.name)} of {application}"
+
+
+def with_replica_names(text: str, application: str, units: Collection[str]) -> str:
+    """Return a reason of the scheduler or of systemd with the names of replicas in place of those of these units."""
+    return re.sub(
+        r"[\w@.-]+\.service", lambda one: name_replica(application, one[0]) if one[0] in units else one[0], text
+    )
 
 
 def explain_missing(application: str) -> str:

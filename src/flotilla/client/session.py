@@ -56,7 +56,9 @@ def local_machine_id() -> str:
 class Session:
     """One run of a command: its options, and what it has learned from the server."""
 
-    def __init__(self, options: Options) -> None:
+    def __init__(self, options: Options, is_of_flotilla: bool = False) -> None:
+        self.is_of_flotilla = is_of_flotilla
+        """Whether its output is that of ``flotilla``, which speaks of replicas and host names."""
         self.options = options
         self.asks = True
         """Whether fleetd can ask machines for status, journal and restart, as far as is known."""
@@ -116,11 +118,16 @@ class Session:
 
     # machines
 
+    @property
+    def _shows_names(self) -> bool:
+        """Scripts that read fleetctl's output expect ids, as upstream's has them."""
+        return self.is_of_flotilla or sys.stdout.isatty()
+
     def machines(self) -> dict[str, Machine]:
         """Machines by id, read once."""
         if self._machines is None:
             self._machines = {machine.id: machine for machine in self.client.machines()}
-            self._names = names_of(self._machines.values()) if sys.stdout.isatty() else {}
+            self._names = names_of(self._machines.values()) if self._shows_names else {}
         return self._machines
 
     def forget(self) -> None:
@@ -147,7 +154,7 @@ class Session:
 
     def with_names(self, text: str) -> str:
         """For people: a sentence of fleetd with names in place of machine ids."""
-        if sys.stdout.isatty() and " machine " in text:
+        if self._shows_names and " machine " in text:
             for machine_id in self.machines():
                 text = text.replace(machine_id, self._names.get(machine_id, machine_id))
         return text

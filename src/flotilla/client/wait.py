@@ -64,10 +64,10 @@ def judge(goal: Goal, seen: Seen) -> Progress:
     fitting = {one.id for one in seen.machines if not one.draining and fits(unit.needs, one)}
     fitting = {goal.machine} if goal.machine else fitting
     if not fitting:
-        return Progress(UNPLACED, f"Unit {goal.name} cannot be scheduled: {unit.reason or 'no machine fits'}")
+        return Progress(UNPLACED, f"{goal.title} cannot be scheduled: {unit.reason or 'no machine fits'}")
     step = everywhere(goal, unit, states, told & fitting or fitting)
     if step.kind in (DONE, ENDED) and (silent := sorted(fitting - told)):
-        return Progress(UNTOLD, f"Unit {goal.name} is not on machine {', '.join(silent)}")
+        return Progress(UNTOLD, f"{goal.title} is not on machine {', '.join(silent)}")
     return step
 
 
@@ -182,10 +182,10 @@ class Waiter:
         if step.kind in (DONE, ENDED, UNTOLD):
             return Outcome(name, True, text)
         if step.kind == WAITING:
-            text = f"Gave up on unit {name} after {self._attempts} rounds of {ROUND:g} s: {text}"
-        elif step.kind in (FAILED, LOOPING):
+            text = f"Gave up on {goal.subject} after {self._attempts} rounds of {ROUND:g} s: {text}"
+        elif step.kind in (FAILED, LOOPING) and not goal.replica:
             text += f": see fleetctl journal {name}"
-        elif step.kind == REFUSED and goal.state != "loaded":
+        elif step.kind == REFUSED and goal.state != "loaded" and not goal.replica:
             # systemd names the line in the journal only
             which = f"see fleetctl journal {name}; " if "bad unit file setting" in text else ""
             text += f" ({which}fleet tries again; at once: fleetctl restart {name})"

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError
-from ..client.service_names import name_replica, name_replicas, service_name, short_name
+from ..client.service_names import name_replica, service_name, short_name
 from ..common import releases
 from ..common.data_calls import ListBackups
 from ..common.machine_calls import ListOutdatedUnits
@@ -37,6 +37,7 @@ from .errors import RefusedError
 from .follow import Observer, await_network, await_standby, check_unlocked, fetch_plan, follow, local_author, submit
 from .image_supply import ImageOptions, ImageSupply, make_inspection
 from .reachability import Verdict, list_untried, try_addresses
+from .replicas import restart_replica
 from .takeover import taking_over
 
 
@@ -183,7 +184,7 @@ class _Run:
         self._other_changes += [f"the certificate {file.name} is replaced" for file in certificates]
         if self._options.dry_run:
             self._other_changes += [
-                f"{name_replicas(self._name, [unit])} is restarted for its environment file"
+                f"{name_replica(self._name, unit)} is restarted for its environment file"
                 for unit, _on in self._outdated
             ]
             return Outcome(self._state, plan, None, self._other_changes)
@@ -299,9 +300,9 @@ class _Run:
             reports = self._cluster.ask(MachineRequest.of(ListOutdatedUnits()))
             self._outdated = self._list_outdated(reports)
         for unit, machine in sorted(self._outdated):
-            self._observer.note(f"Restarting {name_replicas(self._name, [unit])}, as an environment file has changed")
-            self._cluster.restart(unit, machine, plan.release.timeout + 60)
-            self._other_changes.append(f"{name_replicas(self._name, [unit])} is restarted for its environment file")
+            self._observer.note(f"Restarting {name_replica(self._name, unit)}, as an environment file has changed")
+            restart_replica(self._cluster, self._name, unit, machine, plan.release)
+            self._other_changes.append(f"{name_replica(self._name, unit)} is restarted for its environment file")
         if self._outdated:
             await_network(self._cluster, self._name)
 
@@ -311,7 +312,7 @@ class _Run:
             return
         state = self._cluster.state(self._name) if has_released else self._state
         down = [
-            f"{name_replica(one)} has no machine to run on: {one.reason}"
+            f"{name_replica(self._name, one.name)} has no machine to run on: {one.reason}"
             for one in state.own_units
             if one.unplaced and one.state == "launched"
         ]

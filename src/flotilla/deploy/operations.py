@@ -5,18 +5,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import replace
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError, RejectedError
 from ..client.secrets import SecretChange, SecretList
-from ..client.service_names import choose_services, name_replica, require_application
 from ..common.machine_calls import ListResources
 from ..common.machine_requests import MachineRequest
 from ..common.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState
-from ..common.unit.file import runs_once
-from ..plan.ordering import group_by_level
 from ..plan.release import ReleasePlan
 from ..plan.rollback import warn_of_migrations
 from ..spec.deployment import Deployment
@@ -97,29 +94,6 @@ def change_secrets(
     except (RefusedError, ReleaseFailedError) as error:
         kept = "The new value is stored, and the next deployment uses it; services run with the earlier one."
         raise CtlError(f"{'; '.join(error.errors) if isinstance(error, RefusedError) else error}\n{kept}") from None
-
-
-def restart(cluster: Cluster, state: ClusterState, words: Sequence[str], options: Options) -> list[str]:
-    """Restart the running replicas of services, or of all, in turn; returns their names. Raises CtlError."""
-    check_unlocked(require_application(state).application)
-    services = choose_services(state, words)
-    running = (
-        one
-        for one in state.own_units
-        if one.state == "launched" and one.claims.container and not runs_once(one.options)
-    )
-    units = [
-        one
-        for group in group_by_level([*running], state.release.description)
-        for one in group
-        if one.service in services
-    ]
-    if placeless := [name_replica(one) for one in units if not one.replicas]:
-        raise RefusedError([f"{', '.join(placeless)} has no machine: see 'flotilla ps'"])
-    for unit, replica in () if options.dry_run else [(one, own) for one in units for own in one.replicas]:
-        cluster.restart(unit.name, replica.machine, max(options.policy.timeout, state.release.timeout) + 60)
-        await_network(cluster, state.application.name)  # before the next one stops
-    return [*map(name_replica, units)]
 
 
 def described(state: ClusterState) -> Deployment:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from urllib.parse import quote
 
 from ..client.secrets import SECRET_NAME, VALUE_MAX, SecretChange, find_placeholders
 from ..common import codec
@@ -16,6 +17,8 @@ from ..spec import secret_uses
 from ..spec.deployment import Deployment
 from .errors import PlanError
 from .render.files import ClusterFile, name_template_file
+
+MASKED_MIN = 8
 
 
 @dataclass(frozen=True)
@@ -43,6 +46,33 @@ class Secrets:
     @property
     def values(self) -> dict[str, str]:
         return {name: one.value for name, one in self.secrets.items()}
+
+
+class Mask:
+    """Replaces the values of secrets in what a program has printed with ``${NAME}``.
+
+    Each line of a value counts by itself, as logs come in lines. One below ``MASKED_MIN`` characters is left: it also
+    occurs by chance, and its mask would give it away.
+    """
+
+    def __init__(self, values: Mapping[str, str] | None = None) -> None:
+        lines = ((line.strip(), name) for name, value in (values or {}).items() for line in value.splitlines())
+        self._names = {
+            form: name
+            for line, name in lines
+            if len(line) >= MASKED_MIN
+            for form in (line, quote(line, safe=""), json.dumps(line)[1:-1])
+        }
+
+    def finds(self, text: str) -> bool:
+        """Whether a text has any of the values."""
+        return any(form in text for form in self._names)
+
+    def apply(self, text: str) -> str:
+        """Return a text without the values. One may be part of another, so the longest goes first."""
+        for form in sorted((form for form in self._names if form in text), key=len, reverse=True):
+            text = text.replace(form, f"${{{self._names[form]}}}")
+        return text
 
 
 def record_versions(templates: Mapping[str, Deployment], known: Secrets) -> dict[str, dict[str, str]]:

@@ -18,14 +18,14 @@ from urllib.parse import quote
 
 from ..client.secrets import find_placeholders, replace_placeholders
 from ..common import codec
-from .container import map_texts
+from .container import ContainerConfig, map_texts
 from .deployment import Deployment
 from .project_files import Entry, encode_content
 from .service import Service
 
 #: The users that are no services. No service has a capital.
 BACKUP, PROXY = "Backup", "Proxy"
-_PLACES = "environment, command, entrypoint, healthcheck, labels, secrets, configs, or a password of x-flotilla"
+_PLACES = "environment, the arguments of a command, secrets, configs, or a password of x-flotilla"
 
 
 def _list_given_trees(service: Service) -> list[str]:
@@ -119,11 +119,29 @@ def _walk(value: object, path: str) -> Iterator[tuple[str, str]]:
         yield from ((path, name) for name in sorted(find_placeholders(value)))
 
 
+def _list_logged(service: Service) -> dict[str, object]:
+    """Return the texts of a service that a container engine writes to its machine's journal, by their places.
+
+    podman does so with labels at each event, and both engines quote the name of a program that they cannot start.
+    """
+    config, check = service.compose_config or ContainerConfig(), service.health and service.health.command
+    places: dict[str, Sequence[str]] = {
+        "labels": [*config.labels.values()],
+        "the first word of entrypoint": (config.entrypoint or ())[:1],
+        "the first word of a command without entrypoint": () if config.entrypoint else service.command[:1],
+        "the first word of healthcheck": check[:1] if check and not isinstance(check, str) else (),
+    }
+    # such a text is in a variable, and has left that one's name: see compose/secret_arguments.py
+    moved = {f"@{name}@": value for name, value in service.secret_environment.items()}
+    return {place: [moved.get(one) for one in texts] for place, texts in places.items()}
+
+
 def find_misplaced(deployment: Deployment) -> list[str]:
     """Return an error for each secret that stands where the cluster would keep it unencrypted, or show it."""
     visible = json.loads(deployment.to_json())
     parts = [(f"build of {one.image}", codec.encode(one)) for one in deployment.builds]
     parts += [(f"service {one['name']}", one) for one in visible.pop("services", ())]
+    parts += [(f"service {one.name}", _list_logged(one)) for one in deployment.services]
     parts += [(f"proxy {one['name']}", one) for one in visible.pop("proxies", ())]
     return [
         f"{owner}: {path} has the secret {name}, which would not stay secret there: use a variable that is no secret,"

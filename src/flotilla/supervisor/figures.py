@@ -19,7 +19,7 @@ from pathlib import Path
 
 from ..client.overview import SLOT_SECONDS, SLOTS, Answers, Figures, ServiceFigures, Usage
 from ..common.atomic_file import write_atomic
-from ..fleetd.streams.figures import ReadFigures, add_usages
+from ..fleetd.streams.figures import ReadFigures, add_usages, pack_day
 from . import host
 from .network import proxy
 from .network.leases import Lease
@@ -137,7 +137,7 @@ class Series:
         return ServiceFigures(
             minute._replace(cpu=self.last.cpu, memory=self.last.memory, restarts=restarts),
             self.total,
-            {str(slot): one for slot, one in points.items()} if with_day else {},
+            pack_day(points if with_day else {}),
             tuple(answers) if with_answers else (),
         )
 

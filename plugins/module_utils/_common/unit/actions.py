@@ -21,8 +21,8 @@ from .records import NO_IMAGE, Machine, Unit, UnitState
 _UNPLACED_SECONDS = 10.0
 _PLACEMENT_HINTS = {
     "is being drained": "undrain it",
-    "sticks to": "switch it on, as it has the unit's data",
-    "": "add a machine that fits, ask for fewer replicas, or change what the unit demands",
+    "sticks to": "switch it on, as it has its data",
+    "": "add a machine that fits, ask for fewer replicas, or change what it demands",
 }
 _MOST_TOLD = 5
 #: Lines of a failed unit's journal to fetch: systemd's own about some tries, and what the program said in them.
@@ -133,16 +133,18 @@ class Observation:
     machines: t.Sequence[Machine]
 
 
-def judge(action: Action, seen: Observation) -> Progress:
-    """How far a unit is from the state that the action asks for, systemd's part of it included."""
+def judge(action: Action, seen: Observation, replica: str = "") -> Progress:
+    """How far a unit is from the state that the action asks for, systemd's part of it included.
+
+    :param replica: as in a :class:`Goal`
+    """
     unit = seen.units.get(action.name)
     states = [state for state in seen.states if state.name == action.name]
     if action.state == "absent":
-        if unit is not None:
-            return Progress(WAITING, f"unit {action.name} is still stored")
-        return progress(Goal(action.name, "inactive"), None, states)
+        goal = Goal(action.name, "inactive", replica=replica)
+        return progress(goal, None, states) if unit is None else Progress(WAITING, f"{goal.subject} is still stored")
     stops = action.before is not None and action.before.desired_state == "launched"
-    goal = Goal(action.name, action.state, "" if unit is None else unit.hash, stops)
+    goal = Goal(action.name, action.state, "" if unit is None else unit.hash, stops, replica=replica)
     if unit is None or not unit.needs.is_global:
         step = progress(goal, unit, states)
     else:
@@ -187,12 +189,21 @@ class StepWait:
     :param seconds: how long it may take until one more unit is there, or a global one on one more machine
     :param now: the time on the caller's monotonic clock, in seconds
     :param unplaced: units that need not get a machine: while one is away, the others get their new version
+    :param name_replica: returns ``Goal.replica`` for the name of a unit
     :ivar pending: the actions that are not over
     :ivar progress: how far each unit was when it was last judged, by name
     :ivar wake_at: when to call :meth:`update` again, even if nothing has changed
     """
 
-    def __init__(self, actions: t.Iterable[Action], seconds: float, now: float, unplaced: t.Collection[str]) -> None:
+    def __init__(
+        self,
+        actions: t.Iterable[Action],
+        seconds: float,
+        now: float,
+        unplaced: t.Collection[str],
+        name_replica: t.Callable[[str], str] = lambda _unit: "",
+    ) -> None:
+        self._name_replica = name_replica
         self.pending = list(actions)
         self.progress: dict[str, Progress] = {}
         self.wake_at = self._deadline = now + seconds
@@ -209,7 +220,7 @@ class StepWait:
         """Judge the pending units. Returns the failure that ends the step, if there is one."""
         pending, waits = [], []
         for action in self.pending:
-            step = self.progress[action.name] = judge(action, seen)
+            step = self.progress[action.name] = judge(action, seen, self._name_replica(action.name))
             if step.kind == UNPLACED and NO_IMAGE in step.text:  # the leader is copying it there
                 step = self.progress[action.name] = step._replace(kind=WAITING)
             if (far := step.there + (step.kind == DONE)) > self._furthest.get(action.name, 0):

@@ -28,6 +28,13 @@ UNPLACED = "unplaced"  # no machine can take it
 DESTROYED = "destroyed"
 
 _STOPPED = ("", "inactive", "failed")
+_REPLICA_STATES = {
+    "activating": "starting",
+    "active": "running",
+    "deactivating": "stopping",
+    "failed": "down",
+    "reloading": "being replaced",
+}
 
 
 def standing(active: str, sub: str, error: str) -> str:
@@ -53,6 +60,7 @@ class Goal(NamedTuple):
 
     ``stops``: it was launched, so that loaded means to stop it, whatever its file is like. ``digest``: that of a
     Quadlet with its parts ("": any). ``machine``: the only one that counts of a global unit's ("": all).
+    ``replica``: what sentences call it, for people who know only applications ("": they speak of the unit).
     """
 
     name: str
@@ -61,6 +69,23 @@ class Goal(NamedTuple):
     stops: bool = False
     digest: str = ""
     machine: str = ""
+    replica: str = ""
+
+    @property
+    def subject(self) -> str:
+        """What it is called within a sentence."""
+        return f"replica {self.replica}" if self.replica else f"unit {self.name}"
+
+    @property
+    def title(self) -> str:
+        """What it is called at the beginning of a sentence."""
+        return self.subject[0].upper() + self.subject[1:]
+
+    def describe(self, state: UnitState) -> str:
+        """Return one of its states in words that follow "is"."""
+        if self.replica:
+            return _REPLICA_STATES.get(state.active, "stopped")
+        return f"{state.active or '-'}/{state.sub or '-'}"
 
 
 class Progress(NamedTuple):
@@ -82,26 +107,25 @@ def progress(goal: Goal, unit: Unit | None, states: Sequence[UnitState]) -> Prog
 
     :param states: those of this unit on all machines
     """
-    name = goal.name
     if goal.state == "inactive":
-        return _gone(name, unit, states)
+        return _gone(goal, unit, states)
     if unit is None:
-        return Progress(DESTROYED, f"Unit {name} was destroyed by somebody else")
+        return Progress(DESTROYED, f"{goal.title} was destroyed by somebody else")
     if unit.has_no_place:
         # One that waits for a drained machine has stopped; of one on a lost machine nobody knows that.
         if goal.state == "loaded" and goal.stops and not unit.reason.endswith("is not present"):
-            return _gone(name, None, [state for state in states if state.active not in _STOPPED])
-        return Progress(UNPLACED, f"Unit {name} cannot be scheduled: {unit.reason}")
+            return _gone(goal, None, [state for state in states if state.active not in _STOPPED])
+        return Progress(UNPLACED, f"{goal.title} cannot be scheduled: {unit.reason}")
     here = next((state for state in states if state.machine_id == unit.machine_id), None)
     # A finished job keeps the machine of its data, which tells nothing of it while it is drained or away.
     if unit.reason == HAS_RUN and here is None:
-        return Progress(ENDED, f"Unit {name} ran to its end and is inactive now", True, unit.machine_id)
+        return Progress(ENDED, f"{goal.title} ran to its end and is inactive now", True, unit.machine_id)
     if not unit.machine_id:
-        return _because(Progress(WAITING, f"unit {name} has no machine yet"), unit)
+        return _because(Progress(WAITING, f"{goal.subject} has no machine yet"), unit)
     step = _on_machine(goal, unit, here)._replace(machine=unit.machine_id)
     elsewhere = [state for state in states if state is not here and state.active not in _STOPPED]
     if step.kind == DONE and goal.state == "loaded" and elsewhere:
-        step = Progress(WAITING, f"unit {name} is still {_shown(elsewhere[0])}")
+        step = Progress(WAITING, f"{goal.subject} is still {goal.describe(elsewhere[0])}")
     return _because(step, unit)
 
 
@@ -109,12 +133,12 @@ def _because(step: Progress, unit: Unit) -> Progress:
     return step._replace(text=f"{step.text}: {unit.reason}") if step.kind == WAITING and unit.reason else step
 
 
-def _gone(name: str, unit: Unit | None, states: Iterable[UnitState]) -> Progress:
+def _gone(goal: Goal, unit: Unit | None, states: Iterable[UnitState]) -> Progress:
     """Of a unit that shall run nowhere."""
     if unit is not None and unit.current_state not in ("", "inactive"):
-        return Progress(WAITING, f"unit {name} is {unit.current_state}")
+        return Progress(WAITING, f"{goal.subject} is {unit.current_state}")
     for state in states:
-        return Progress(WAITING, f"unit {name} is still {_shown(state)}")
+        return Progress(WAITING, f"{goal.subject} is still {goal.describe(state)}")
     return Progress(DONE, reached=True)
 
 
@@ -129,21 +153,21 @@ def everywhere(goal: Goal, unit: Unit, states: Iterable[UnitState], machines: It
     :param machines: ids of those; None: only the machines know, and those that tell of the unit are meant
     """
     if goal.state == "inactive":
-        return _gone(goal.name, unit, states)
+        return _gone(goal, unit, states)
     if unit.has_no_place and not (goal.state == "loaded" and goal.stops):
-        return Progress(UNPLACED, f"Unit {goal.name} cannot be scheduled: {unit.reason}")
+        return Progress(UNPLACED, f"{goal.title} cannot be scheduled: {unit.reason}")
     told = {state.machine_id: state for state in states}
     unit = unit._replace(current_state=goal.state)  # fleet tells none, or one of all machines
     steps = [
         _on_machine(goal, unit, told[machine])._replace(machine=machine)
         if machine in told
-        else Progress(WAITING, f"unit {goal.name} is not there yet", machine=machine)
+        else Progress(WAITING, f"{goal.subject} is not there yet", machine=machine)
         for machine in sorted(told if machines is None else machines)
     ]
     there = sum(step.kind == DONE for step in steps)
     left = [step for step in steps if step.kind != DONE]
     if machines is None and not told:
-        left = [Progress(WAITING, f"unit {goal.name} is on no machine yet")]
+        left = [Progress(WAITING, f"{goal.subject} is on no machine yet")]
     if not left:
         return Progress(DONE, reached=True, there=there)
     # first what will not become better by itself; one that has ended is the last to matter
@@ -156,25 +180,25 @@ def _on_machine(goal: Goal, unit: Unit, state: UnitState | None) -> Progress:
 
     :param state: what that machine says; None: nothing yet
     """
-    name, current = goal.name, unit.current_state or "inactive"
+    current = unit.current_state or "inactive"
     if state is None:
-        return Progress(WAITING, f"unit {name} is {current} on its machine")
+        return Progress(WAITING, f"{goal.subject} is {current} on its machine")
     pairs = ((goal.hash, state.hash), (goal.digest, state.digest))
     is_old = any(wanted and there and wanted != there for wanted, there in pairs)
     is_stop = goal.state == "loaded" and goal.stops
     if state.error and not is_stop and (is_old or _standing(state) == REFUSED):
         done = "loaded" if goal.state == "loaded" else "started"
-        return Progress(REFUSED, f"Unit {name} was not {done}: {state.error}")
+        return Progress(REFUSED, f"{goal.title} was not {done}: {state.error}")
     if is_old and unit.reason.startswith((CANNOT, "needs ", "depends on ")):
-        return Progress(REFUSED, f"Unit {name} keeps its old content: it {unit.reason}")
+        return Progress(REFUSED, f"{goal.title} keeps its old content: it {unit.reason}")
     if is_old:
         why = ", and is finishing a run" if state.active == "activating" and runs_once(unit.options) else ""
-        return Progress(WAITING, f"unit {name} has its old content on its machine{why}")
+        return Progress(WAITING, f"{goal.subject} has its old content on its machine{why}")
     if current != goal.state:
-        return Progress(WAITING, f"unit {name} is {current} on its machine")
+        return Progress(WAITING, f"{goal.subject} is {current} on its machine")
     if goal.state == "launched" and state.unstarted and state.active in _STOPPED:  # a global unit has no current state
-        return Progress(WAITING, f"unit {name} is loaded on its machine")
-    return _loaded(goal, state) if goal.state == "loaded" else _launched(unit, state)
+        return Progress(WAITING, f"{goal.subject} is loaded on its machine")
+    return _loaded(goal, state) if goal.state == "loaded" else _launched(goal, unit, state)
 
 
 def _loaded(goal: Goal, state: UnitState) -> Progress:
@@ -183,32 +207,28 @@ def _loaded(goal: Goal, state: UnitState) -> Progress:
     """
     if state.active in _STOPPED or (state.active in ("active", "activating") and not goal.stops):
         return Progress(DONE, reached=True)
-    return Progress(WAITING, f"unit {goal.name} is {_shown(state)}")
+    return Progress(WAITING, f"{goal.subject} is {goal.describe(state)}")
 
 
-def _launched(unit: Unit, state: UnitState) -> Progress:
-    name, stands, shown = unit.name, _standing(state), _shown(state)
+def _launched(goal: Goal, unit: Unit, state: UnitState) -> Progress:
+    stands, detail = _standing(state), "" if goal.replica else f" ({goal.describe(state)})"
     if stands == UP:
         return Progress(DONE, reached=True)
     if stands == FAILED:
-        return Progress(FAILED, f"Unit {name} failed ({shown})", reached=True)
+        return Progress(FAILED, f"{goal.title} failed{detail}", reached=True)
     if stands == LOOPING:
-        return Progress(LOOPING, f"Unit {name} fails again and again ({shown})", reached=True)
+        return Progress(LOOPING, f"{goal.title} fails again and again{detail}", reached=True)
     if stands == ENDED:
         has_condition = any(option.name.startswith("Condition") for option in unit.options)
-        text = f"Unit {name} ran to its end and is inactive now"
+        text = f"{goal.title} ran to its end and is inactive now"
         if has_condition:
-            text = f"Unit {name} is inactive: it ended, or a condition is not met (see fleetctl journal {name})"
+            text = f"{goal.title} is inactive: it ended, or a condition is not met (see fleetctl journal {goal.name})"
         return Progress(ENDED, text, reached=True)
-    return Progress(WAITING, f"unit {name} is {shown}", reached=True)
+    return Progress(WAITING, f"{goal.subject} is {goal.describe(state)}", reached=True)
 
 
 def _standing(state: UnitState) -> str:
     return standing(state.active, state.sub, state.error)
-
-
-def _shown(state: UnitState) -> str:
-    return f"{state.active or '-'}/{state.sub or '-'}"
 
 
 # -- how long ------------------------------------------------------------------

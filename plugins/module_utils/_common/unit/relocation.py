@@ -84,11 +84,10 @@ def _must_leave(unit: Unit | None, machine: Machine) -> bool:
     return not (fits(unit.needs, machine) or unit.needs.sticky or runs_once(unit.options))
 
 
-def _running(unit: Unit | None, states: Sequence[UnitState], machines: Collection[str]) -> Progress:
+def _running(goal: Goal, unit: Unit | None, states: Sequence[UnitState], machines: Collection[str]) -> Progress:
     """Whether a unit runs if it should; a global one on those of ``machines`` that have it. A job that runs is up."""
     if unit is None or unit.desired_state != "launched":
         return Progress(DONE)
-    goal = Goal(unit.name, "launched")
     if not unit.needs.is_global:
         step = progress(goal, unit, states)
     elif (here := [state.machine_id for state in states if state.machine_id in machines]) or unit.has_no_place:
@@ -99,15 +98,21 @@ def _running(unit: Unit | None, states: Sequence[UnitState], machines: Collectio
     return Progress(DONE) if step.kind == ENDED or is_job else step
 
 
-def judge(unit: Unit | None, states: Sequence[UnitState], machines: Mapping[str, Machine]) -> Progress:
+def judge(
+    unit: Unit | None, states: Sequence[UnitState], machines: Mapping[str, Machine], replica: str = ""
+) -> Progress:
     """``DONE`` when a unit has left those of the changed ``machines`` that it has to leave, and runs if it should.
 
     :param unit: None if it was destroyed
     :param states: those of this unit on all machines
+    :param replica: as in a :class:`Goal`
     """
+    if unit is None and not states:
+        return Progress(DONE)
+    goal = Goal((unit or states[0]).name, "launched", replica=replica)
     if unit is not None and unit.reason.startswith(KEPT):
-        return Progress(STUCK, f"Unit {unit.name} {unit.reason}", machine=unit.machine_id)
-    step = _running(unit, states, machines)
+        return Progress(STUCK, f"{goal.title} {unit.reason}", machine=unit.machine_id)
+    step = _running(goal, unit, states, machines)
     for state in states:
         machine = machines.get(state.machine_id)
         if machine is None or not _must_leave(unit, machine):
@@ -115,27 +120,41 @@ def judge(unit: Unit | None, states: Sequence[UnitState], machines: Mapping[str,
         if step.kind != DONE and step.reached and step.machine not in machines:
             return step  # with StartFirst it leaves only when it is up on the other machine
         if state.error and state.active != "deactivating":
-            return Progress(STUCK, f"Unit {state.name} does not leave its machine: {state.error}", machine=machine.id)
-        return Progress(WAITING, f"unit {state.name} is still {state.active}/{state.sub}", machine=machine.id)
+            return Progress(STUCK, f"{goal.title} does not leave its machine: {state.error}", machine=machine.id)
+        return Progress(WAITING, f"{goal.subject} is still {goal.describe(state)}", machine=machine.id)
     return step
 
 
 class Relocation:
     """Follows the units that a change of machines affects."""
 
-    def __init__(self, api: FleetApi, machines: Iterable[Machine], keys: Collection[str] | None = None) -> None:
+    def __init__(
+        self,
+        api: FleetApi,
+        machines: Iterable[Machine],
+        keys: Collection[str] | None = None,
+        name_replica: Callable[[Unit], str] = lambda _unit: "",
+    ) -> None:
         """Call it before the change is requested: a global unit leaves no record of where it was.
 
         :param machines: as they are after the change
         :param keys: the metadata keys that change; None for a drain or its end
+        :param name_replica: returns ``Goal.replica`` for a unit
         """
-        self._api = api
+        self._api, self._name_replica = api, name_replica
         self._machines = {machine.id: machine for machine in machines}
         self._keys = keys
         self._names: set[str] = set()
         self._units: dict[str, Unit] = {}
         if keys is not None:
             self._look()
+
+    def _find_replica(self, name: str) -> str:
+        return self._name_replica(self._units[name]) if name in self._units else ""
+
+    def name_units(self, names: Iterable[str]) -> list[str]:
+        """Return what people call the units with these names. A job and its timer are one replica."""
+        return list(dict.fromkeys(self._find_replica(name) or name for name in names))
 
     def _look(self) -> Outcome:
         units = self._units = {unit.name: unit for unit in self._api.units()}
@@ -155,7 +174,7 @@ class Relocation:
                 if _depends_on(units[name], self._keys) and _may_come(units[name], machine):
                     steps[name] = Progress(POSSIBLE, f"unit {name} may come")
         for name in self._names:
-            step = judge(units.get(name), by_name.get(name, ()), self._machines)
+            step = judge(units.get(name), by_name.get(name, ()), self._machines, self._find_replica(name))
             if step.kind != DONE:
                 steps[name] = step
         return Outcome(left, dict(sorted(steps.items())))

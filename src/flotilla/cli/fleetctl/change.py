@@ -309,18 +309,21 @@ def _tell_of_failed_part(session: Session, text: str) -> None:
         part = f"{match[1]}.{match[2]}"
         with contextlib.suppress(CtlError):  # the failure itself is reported, with or without the journal
             for machine in machines_with_part(session, part)[:1]:
-                answer = session.client.ask("journal", part, machine, session.client.timeout, lines="10", output="cat")
-                for line in answer.text.splitlines() if answer else ():
-                    err(f"  {line}")
+                _tell_last_words(session, part, machine)
+
+
+def read_last_lines(session: Session, name: str, machine: str) -> list[str]:
+    """Return the end of a failed unit's journal; nothing if its machine cannot be asked."""
+    try:
+        answer = session.client.ask("journal", name, machine, session.client.timeout, lines="10", output="cat")
+    except CtlError:  # the failure itself is reported, with or without the journal
+        return []
+    return answer.text.splitlines() if answer else []
 
 
 def _tell_last_words(session: Session, name: str, machine: str) -> None:
-    """Show why a unit has failed, if its machine can be asked."""
-    # the failure itself has been reported, with or without the journal
-    with contextlib.suppress(CtlError):
-        answer = session.client.ask("journal", name, machine, session.client.timeout, lines="10", output="cat")
-        for line in answer.text.splitlines() if answer else ():
-            err(f"  {line}")
+    for line in read_last_lines(session, name, machine):
+        err(f"  {line}")
 
 
 def finish(session: Session, goals: list[Goal], verb: str) -> int:

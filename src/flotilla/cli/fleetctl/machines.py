@@ -14,6 +14,7 @@ from typing import Any
 
 from ...client import wait
 from ...client.errors import CtlError, UsageError
+from ...client.service_names import name_in_cluster
 from ...client.session import Session, err, out
 from ...common.unit.name import is_machine_id
 from ...common.unit.progress import DONE, ENDED, FAILED, UNPLACED, WAITING, Goal, Patience, Progress, progress
@@ -53,17 +54,18 @@ def _name_volumes(session: Session, machine: str) -> None:
         err(f"WARNING: volumes without a backup may stay behind: {session.with_names(str(exc))}")
 
 
-def _after(session: Session, ids: list[str], draining: bool) -> list[Machine]:
-    """The machines as they are when they are drained, or used again."""
+def _follow_drain(session: Session, ids: list[str], draining: bool) -> Relocation:
+    """Return what follows the units of machines that are about to be drained, or used again."""
     known = session.machines()
-    return [known.get(one, Machine(one, "", {}))._replace(draining=draining) for one in ids]
+    after = [known.get(one, Machine(one, "", {}))._replace(draining=draining) for one in ids]
+    return Relocation(session.client, after, None, lambda unit: name_in_cluster(unit) if session.is_of_flotilla else "")
 
 
-def drain(session: Session, arguments: list[str], program: str = "fleetctl") -> int:
+def drain(session: Session, arguments: list[str]) -> int:
     machines = _chosen(session, arguments)
     for machine in filter(session.machines().__contains__, machines):
         _name_volumes(session, machine)
-    relocation = Relocation(session.client, _after(session, machines, draining=True))
+    relocation = _follow_drain(session, machines, draining=True)
     for machine in machines:
         session.client.set_drain(machine, True, not session.options.on("keep-volumes"), machines)
     if session.options.on("no-block"):
@@ -72,25 +74,31 @@ def drain(session: Session, arguments: list[str], program: str = "fleetctl") -> 
         return 0
     status = _wait(session, relocation)
     if status:
+        program = "flotilla" if session.is_of_flotilla else "fleetctl"
         err(f"The drain stays in effect. To end it: {program} undrain {' '.join(arguments)}")
     return status
 
 
-def left_text(names: list[str]) -> str:
+def left_text(names: list[str], noun: str = "unit") -> str:
     """``3 units left: a, b, c``."""
     more = f" and {len(names) - _NAMES} more" if len(names) > _NAMES else ""
-    return f"{len(names)} unit{'s' * (len(names) != 1)} left: {', '.join(names[:_NAMES])}{more}"
+    return f"{len(names)} {noun}{'s' * (len(names) != 1)} left: {', '.join(names[:_NAMES])}{more}"
 
 
 class _Reporter:
     """Tells how far a change of machines is, with at most one line in ``_TELL`` seconds about what is not done."""
 
-    def __init__(self, session: Session) -> None:
-        self._session = session
+    def __init__(self, session: Session, relocation: Relocation) -> None:
+        self._session, self._relocation = session, relocation
         self._drained: set[str] = set()
         self._told = ""
         self._told_at = -_TELL
         self._begun = time.monotonic()
+
+    def describe_left(self, machine: str, names: list[str]) -> str:
+        """Return a machine's name, and what is left on it."""
+        noun = "replica" if self._session.is_of_flotilla else "unit"
+        return f"{self._session.machine_legend(machine)}: {left_text(self._relocation.name_units(names), noun)}"
 
     def __call__(self, outcome: Outcome) -> None:
         legend, now = self._session.machine_legend, time.monotonic()
@@ -98,10 +106,10 @@ class _Reporter:
             if not names and machine not in self._drained:
                 self._drained.add(machine)
                 out(f"Machine {legend(machine)} is drained")
-        lines = [f"Machine {legend(machine)}: {left_text(names)}" for machine, names in outcome.left.items() if names]
+        lines = [f"Machine {self.describe_left(machine, names)}" for machine, names in outcome.left.items() if names]
         starting = [name for name, step in outcome.pending.items() if step.kind not in (UNPLACED, POSSIBLE)]
         if not lines and starting and now - self._begun >= _TELL:
-            lines = [f"Waiting until they are up: {', '.join(starting[:_NAMES])}"]
+            lines = [f"Waiting until they are up: {', '.join(self._relocation.name_units(starting)[:_NAMES])}"]
         text = "\n".join(lines)
         if text and text != self._told and now - self._told_at >= _TELL:
             self._told, self._told_at = text, now
@@ -111,21 +119,20 @@ class _Reporter:
 def _wait(session: Session, relocation: Relocation) -> int:
     """Wait for the units that a change of machines affects; 1 if one has not moved or is not up, with the reason."""
     seconds = session.options.number("block-attempts") * wait.ROUND or math.inf
+    reporter = _Reporter(session, relocation)
     with ExitStack() as stack:
-        outcome = relocation.wait(
-            lambda: stack.enter_context(closing(wait.Events(session.client))), seconds, _Reporter(session)
-        )
+        outcome = relocation.wait(lambda: stack.enter_context(closing(wait.Events(session.client))), seconds, reporter)
     for step in outcome.pending.values():
         err(session.with_names(f"{step.text[0].upper()}{step.text[1:]}"))
     for machine, names in outcome.left.items():
         if names:
-            err(f"Gave up on machine {session.machine_legend(machine)}: {left_text(names)}")
+            err(f"Gave up on machine {reporter.describe_left(machine, names)}")
     return 0 if outcome.has_succeeded() else 1
 
 
 def undrain(session: Session, arguments: list[str]) -> int:
     machines = _chosen(session, arguments)
-    relocation = Relocation(session.client, _after(session, machines, draining=False))
+    relocation = _follow_drain(session, machines, draining=False)
     for machine in machines:
         session.client.set_drain(machine, False)
         out(f"Machine {session.machine_legend(machine)} is used again")

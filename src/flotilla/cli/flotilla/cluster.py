@@ -19,7 +19,7 @@ _VARIABLES = {"command": "fleet_notify_command", "heartbeat": "fleet_heartbeat_u
 
 def drain_command(context: Context) -> int:
     context.set_flags(COMMANDS["drain"].flags, keep_volumes=context.arguments.keep_volumes)
-    return machines.drain(context.session, context.arguments.machines, program="flotilla")
+    return machines.drain(context.session, context.arguments.machines)
 
 
 def undrain_command(context: Context) -> int:

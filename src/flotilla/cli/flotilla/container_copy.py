@@ -61,7 +61,9 @@ def _copy_in(context: Context, source: str, service: str, path: str) -> None:
             archives.upload(context.session.client, WriteArchive(path), target, 0, 0)
         else:
             _send(context, source, target, path)
-        err(f"Copied to {name_replica(unit)}:{path} on {context.state.machine_name(replica.machine)}")
+        err(
+            f"Copied to {name_replica(context.name, unit.name)}:{path} on {context.state.machine_name(replica.machine)}"
+        )
 
 
 def _move(source: Path, destination: Path) -> None:

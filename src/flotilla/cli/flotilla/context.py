@@ -62,10 +62,11 @@ class Context:
             if flag.name in given:
                 options.put(flag.name, flag.read(given[flag.name], f"--{flag.name}"))
         complete_options(options, os.environ)
-        self.session = Session(options)
+        self.session = Session(options, is_of_flotilla=True)
         self.files: list[str] = [*given.get("files", ()), *given.get("more_files", ())]
         self._env_files: list[str] = [*given.get("env_file", ()), *given.get("more_env_file", ())]
         self._profiles: list[str] = [*given.get("profile", ()), *given.get("more_profile", ())]
+        self._given_profiles = ",".join(self._profiles).split(",")
         self.as_json = given.get("format") == "json"
         self._name: str = given.get("project_name", "")
 
@@ -117,7 +118,12 @@ class Context:
         except RefusedError:
             if not secrets:
                 raise
-        return self.sources.read_compose(secrets) if secrets or config is None else config
+        config = self.sources.read_compose(secrets) if secrets or config is None else config
+        # docker compose takes any name, but there a mistyped one removes no service
+        used = {name for one in config.model["services"].values() for name in one.get("profiles") or ()}
+        if unknown := [name for name in self._given_profiles if name not in {*used, "*", ""}]:
+            raise UsageError(f'--profile is "{unknown[0]}", which no service has: correct it, or leave it out')
+        return config
 
     def read_ahead(self, meanwhile: Callable[[], object]) -> Config:
         """Return :attr:`config`, and call a function while ssh and docker compose work for it. Raises CtlError."""

@@ -13,7 +13,7 @@ from contextlib import closing
 
 from ...client import wait
 from ...client.errors import CtlError
-from ...client.service_names import name_replicas
+from ...client.service_names import name_in_cluster, name_replicas
 from ...client.session import err, out, tell
 from ...common.machine_calls import RunVolumeTasks
 from ...common.machine_requests import MachineRequest, VolumeReport, VolumeTask
@@ -34,11 +34,9 @@ from ...common.volumes import (
     time_text,
 )
 from ...deploy.follow import await_network
-from ..fleetctl import change
-from ..fleetctl.commands import COMMANDS
 from ..fleetctl.table import to_json
 from .context import Context, confirm
-from .replicas import quietly
+from .replicas import await_goals
 from .show import print_records
 
 
@@ -142,12 +140,10 @@ def _tell_plan(plan: MovePlan, status: VolumeStatus) -> None:
         )
 
 
-def await_units(context: Context, names: Sequence[str]) -> int:
-    """Return 0 once the units that are to run are up, and all machines lead to them."""
-    context.set_flags(COMMANDS["start"].flags)
-    units = context.session.client.units_named(set(names))
-    goals = [Goal(name, unit.desired_state) for name, unit in units.items() if unit.desired_state != "inactive"]
-    return quietly(lambda: change.finish(context.session, goals, "start"))
+def _await_units(context: Context, names: Sequence[str]) -> None:
+    """Return once those of these units that are to run are up. Raises CtlError."""
+    units = (one for one in context.session.client.units_named(set(names)).values() if one.desired_state != "inactive")
+    await_goals(context, [Goal(one.name, one.desired_state, replica=name_in_cluster(one)) for one in units])
 
 
 def move_command(context: Context) -> int:
@@ -188,9 +184,10 @@ def _follow_move(context: Context, plan: MovePlan, status: VolumeStatus) -> int:
         raise
     except MoveFailedError as error:
         raise CtlError(str(error)) from None
-    if failed := await_units(context, plan.units):
-        err(f"{name} is on {plan.host} now, but not all of its replicas are up.")
-        return failed
+    try:
+        _await_units(context, plan.units)
+    except CtlError as error:
+        raise CtlError(f"{error}\n{name} is on {plan.host} now, but not all of its replicas are up.") from None
     if status.volume.application and plan.units:
         await_network(context.cluster, status.volume.application)
     pause = f", after a pause of {time.monotonic() - stopped_at[0]:.1f} s" if stopped_at and plan.units else ""

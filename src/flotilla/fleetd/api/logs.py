@@ -6,8 +6,9 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import AsyncGenerator, Mapping, Sequence
-from contextlib import aclosing, closing
+from contextlib import aclosing, closing, suppress
 from dataclasses import replace
 
 from aiohttp import web
@@ -19,15 +20,21 @@ from ...common.network import access_log
 from ...common.releases import ClusterState
 from ...common.unit.file import requirements
 from ...common.unit.name import is_template
+from ...etcd import EtcdError
+from ...plan.secrets import Mask
+from ..cluster.files import FileError
+from ..releases.secrets import SecretStore
 from ..streams.journal import LogSource, ReadLogs
 from ..streams.logs import Gatherer, Part
 from .answers import ApiError
-from .applications import Applications, read_name, read_number
+from .applications import Applications, read_name, read_number, translate_errors
 from .registry import Registry
 from .streams import EventHub, stream_lines
 
 #: Characters of a pattern.
 GREP_MAX = 1000
+#: Seconds for which secrets that were read count as present. A new value takes longer to reach a container.
+MASK_SECONDS = 0.5
 #: The last microsecond that journalctl takes.
 _LATEST = 2**57
 
@@ -68,6 +75,22 @@ def _encode(part: Part) -> bytes:
     return json.dumps(record, separators=(",", ":")).encode() + b"\n"
 
 
+class _Encoder:
+    """Encodes the parts of an application's log without its secrets, which may change while that is followed."""
+
+    def __init__(self, store: SecretStore, application: str, mask: Mask) -> None:
+        self._store, self._application, self._mask, self._read_at = store, application, mask, time.monotonic()
+
+    async def encode(self, part: Part) -> bytes:
+        if time.monotonic() > self._read_at + MASK_SECONDS:
+            with suppress(EtcdError, FileError):  # nobody can set one then
+                self._mask = await self._store.read_mask(self._application)
+            self._read_at = time.monotonic()
+        if not isinstance(part, str) and self._mask.finds("\n".join([line[3] for line in part])):
+            part = [(moment, service, replica, self._mask.apply(text)) for moment, service, replica, text in part]
+        return _encode(part)
+
+
 class Logs:
     """The handler."""
 
@@ -87,15 +110,23 @@ class Logs:
 
         # without a match journalctl would print everything
         machines = {one.id: state.machine_name(one.id) for one in state.machines} if sources else {}
+        secrets, name = SecretStore(self._applications.store.files), state.application.name
+        with translate_errors():
+            encoder = _Encoder(secrets, name, await secrets.read_mask(name))
         with closing(Gatherer(make_call, self._registry.open_stream)) as gatherer:
-            return await stream_lines(request, self._gather(gatherer, machines, state.missing, query))
+            return await stream_lines(request, self._gather(gatherer, encoder, machines, state.missing, query))
 
     async def _gather(
-        self, gatherer: Gatherer, machines: Mapping[str, str], missing: Sequence[str], query: LogQuery
+        self,
+        gatherer: Gatherer,
+        encoder: _Encoder,
+        machines: Mapping[str, str],
+        missing: Sequence[str],
+        query: LogQuery,
     ) -> AsyncGenerator[bytes, None]:
         async with aclosing(gatherer.read_past(machines, query.tail)) as parts:
             async for part in parts:
-                yield _encode(part)
+                yield await encoder.encode(part)
         for name in missing:
             yield _encode(f"the lines of {name} are missing: it is not present")
         if not query.follow or gatherer.is_refused:
@@ -103,7 +134,7 @@ class Logs:
             return
         async with aclosing(self._watch_machines()) as watch, aclosing(gatherer.follow(watch)) as parts:
             async for part in parts:
-                yield _encode(part)
+                yield await encoder.encode(part)
 
     async def _watch_machines(self) -> AsyncGenerator[dict[str, str], None]:
         """Yield the names of the present machines by id, now and at each change, until the watch is lost."""

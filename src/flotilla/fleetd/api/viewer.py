@@ -126,9 +126,7 @@ RESOURCES: dict[str, Filter | None] = {
     "applications": _record(applications=_record("name up units clone_of expires", latest=_RELEASE)),
     "discovery": None,
     "events": _record("kind name machine revision deleted"),
-    "figures": _record(
-        services=_each(_record("now total", day=_each(_show))), silent=lambda texts: [*map(_hide, texts)]
-    ),
+    "figures": _record(services=_each(_record("now total day")), silent=lambda texts: [*map(_hide, texts)]),
     "logs": None,
     "machines": _record("nextPageToken", machines=_MACHINE),
     "metrics": None,

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, NamedTuple
 
-from ...client.service_names import short_name
+from ...client.service_names import name_replica, short_name
 from ...common.protection import CHECK, COMMITTED, MIGRATE, RESTORE, VERIFY
 from ...common.releases import ROLLED_BACK, ReleaseStatus
 from ...common.reserved_ports import VRRP_GROUP
@@ -23,6 +23,7 @@ from ...common.unit.faults import SYSTEMD
 from ...common.unit.file import runs_once
 from ...common.unit.records import KEPT, Unit
 from ...common.volumes import BACKUP, UNCHECKED, StoredSnapshot, VolumeIndex, advise_on_loss, time_text
+from ..cluster import model
 from ..cluster.model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
 from .image import Image
 
@@ -219,13 +220,31 @@ def list_double_holders(image: Image) -> Iterator[Notice]:
             yield Notice("machine", f"floating {address}", text, lasts=SOON, public=True)
 
 
+def _name_unit(name: str, unit: model.Unit | None) -> str:
+    """Return what a sentence calls a unit: one of an application is a replica."""
+    return (
+        f"replica {name_replica(unit.application, name)} of {unit.application}"
+        if unit and unit.application
+        else f"unit {name}"
+    )
+
+
+def _advise_on_failure(unit: model.Unit) -> str:
+    if not unit.application:
+        return f"'fleetctl journal {unit.name}' tells why, 'fleetctl restart {unit.name}' tries again"
+    command, service = f"flotilla -p {unit.application}", short_name(unit.application, unit.mark("Service"))
+    again = "up" if unit.is_job else f"restart {service}"
+    return f"'{command} logs {service}' tells why, '{command} {again}' tries again"
+
+
 def of_units(image: Image) -> Iterator[Notice]:
     """Units that nothing but a person brings up."""
     for name, unit in image.units.items():
         target = image.targets.get(name, Target())
         has_no_place = Unit(name, (), unit.desired, "", target.machine, target.reason).has_no_place
         if has_no_place and unit.desired != INACTIVE and KEPT not in target.reason:
-            text = f"unit {name} has no machine: {target.reason}; change its section [X-Fleet], or the machines"
+            demands = "constraints" if unit.application else "section [X-Fleet]"
+            text = f"{_name_unit(name, unit)} has no machine: {target.reason}; change its {demands}, or the machines"
             yield Notice("unit", name, text, lasts=LATER)
     for machine_id, name in dict.fromkeys([*image.states, *image.assigns]):
         state, wanted = image.states.get((machine_id, name)), image.units.get(name)
@@ -238,8 +257,7 @@ def of_units(image: Image) -> Iterator[Notice]:
         if state and wanted and is_wanted and is_meant and not has_run:
             # A unit that fails on one machine after the other is one problem.
             subject = f"{name} {machine_id}" if wanted.is_global else name
-            starts = state.active == "activating" and not runs_once(wanted.options)
-            problems += _of_state(state, starts, subject, legend)
+            problems += _of_state(state, wanted, subject, legend)
         if (
             not problems
             and machine_id in image.presence
@@ -247,7 +265,7 @@ def of_units(image: Image) -> Iterator[Notice]:
         ):
             why = f" ({state.error})" if state and state.error else ""
             text = (
-                f"machine {legend} does not finish {step} unit {name}{why}: 'systemctl list-jobs' and "
+                f"machine {legend} does not finish {step} {_name_unit(name, wanted)}{why}: 'systemctl list-jobs' and "
                 "'journalctl -u fleet' there tell what it waits for"
             )
             problems.append(Notice("unit", f"{name} {machine_id} stuck", text, lasts=LATER))
@@ -389,17 +407,16 @@ def of_volumes(image: Image) -> Iterator[Notice]:
             yield Notice("machine", f"{machine} volume {name}", text, lasts=SOON)
 
 
-def _of_state(state: UnitState, starts: bool, subject: str, legend: str) -> Iterator[Notice]:
-    """:param starts: it is no job, and has yet to come up"""
-    name = state.name
-    hint = f"'fleetctl journal {name}' tells why, 'fleetctl restart {name}' tries again"
+def _of_state(state: UnitState, unit: model.Unit, subject: str, legend: str) -> Iterator[Notice]:
+    name, hint = _name_unit(unit.name, unit), _advise_on_failure(unit)
+    starts = state.active == "activating" and not runs_once(unit.options)
     if state.error:
         what = "runs, but" if state.active in ("active", "reloading") else f"cannot run on {legend}:"
-        yield Notice("unit", subject, f"unit {name} {what} {state.error}", lasts=SOON)
+        yield Notice("unit", subject, f"{name} {what} {state.error}", lasts=SOON)
     elif state.active == "failed" or state.keeps_failing:
-        yield Notice("unit", subject, f"unit {name} has failed on {legend}: {hint}", lasts=SOON, public=True)
+        yield Notice("unit", subject, f"{name} has failed on {legend}: {hint}", lasts=SOON, public=True)
     elif starts or state.sub == "auto-restart":
-        yield Notice("unit", subject, f"unit {name} does not come up on {legend}: {hint}", lasts=LATER, public=True)
+        yield Notice("unit", subject, f"{name} does not come up on {legend}: {hint}", lasts=LATER, public=True)
 
 
 def of_etcd(answering: Mapping[str, bool], broken: Iterable[str]) -> Iterator[Notice]:
@@ -463,10 +480,11 @@ def observe(
     after = {
         key: one._replace(last=moment) if one.notice.machine in silent else one
         for key, one in seen.items()
-        if moment - one.last < OVER or one.notice.machine in silent
+        # those of jobs come from records, which do not come and go
+        if (moment - one.last < OVER and one.notice.kind != "job") or one.notice.machine in silent
     }
     for problem in problems:
-        known = after.get(problem.key)
+        known = after.get(problem.key) or (seen.get(problem.key) if problem.kind == "job" else None)
         first, since = (known.first, known.notice.since) if known else (moment, int(time))
         # Of what was told already nobody waits for more: it has no time to last.
         lasts = min(problem.lasts, known.notice.lasts) if known else problem.lasts

@@ -11,9 +11,11 @@ import time
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from ... import etcd as e
+from ...client.service_names import name_replica
 from ...common.protection import Operation, Protection
 from ...common.releases import JOB_FINISH_SECONDS, Release
 from ...common.unit.actions import StepWait, WantedUnit, plan_actions
@@ -174,14 +176,20 @@ class Run:
         )
         await self._set_state(names, LOADED)
         if not await self.wait_until(lambda: not list_running(self.image, names), seconds):
-            name = list_running(self.image, names)[0]
-            raise WorkError(f"{name} has not stopped within {seconds:.0f} s: see 'fleetctl status {name}'")
+            name = name_replica(self.deployment.name, list_running(self.image, names)[0])
+            raise WorkError(f"{name} has not stopped within {seconds:.0f} s: see 'flotilla ps'")
 
     async def _await_up(self, names: Collection[str]) -> str:
         """Return why one of these units does not come up, or "" when all are."""
         engine, seen = self.leader.engine, observe(self.image, names)
         wanted = [WantedUnit(name, LAUNCHED, one.options, frozenset()) for name, one in seen.units.items()]
-        wait = StepWait(plan_actions(wanted, seen.units), self.release.timeout, time.monotonic(), ())
+        wait = StepWait(
+            plan_actions(wanted, seen.units),
+            self.release.timeout,
+            time.monotonic(),
+            (),
+            partial(name_replica, self.deployment.name),
+        )
         while not (failure := wait.update(observe(self.image, names), time.monotonic())) and wait.pending:
             with suppress(TimeoutError):  # the wait looks at the clock
                 async with asyncio.timeout(wait.wake_at - time.monotonic()):

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 
@@ -13,7 +12,6 @@ from ...client.service_names import name_replica
 from ...common.network import Peer
 from ...common.releases import (
     ClusterMachine,
-    ReleaseUnit,
     Replica,
     StoredUnit,
 )
@@ -24,13 +22,6 @@ from ...common.unit.progress import DONE, ENDED, has_failed
 from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Target, Unit, UnitState
 from ..engine.image import Image
 from ..volumes.migrations import list_pending
-
-#: systemd's state as "ACTIVE/SUB". In brackets it only repeats its sentence.
-_STATE = re.compile(
-    r" \((?:in|de)?(?:active|activating|failed)/[a-z-]+\)|\b((?:in|de)?activ(?:e|ating)|reloading|failed)/[a-z-]+"
-)
-_STATE_WORDS = {"activating": "starting", "deactivating": "stopping", "reloading": "being replaced"}
-_STATE_WORDS |= {"active": "running", "inactive": "stopped", "failed": "down"}
 
 
 def _record(image: Image, unit: Unit) -> records.Unit:
@@ -88,13 +79,17 @@ def list_failed(image: Image, step: Iterable[Action]) -> list[tuple[str, str]]:
     return [(one.machine, one.name) for one, unit in pairs if unit.hash == one.hash and not unit.is_job]
 
 
+def describe_late_failure(application: str, unit: str, machine: str, what: str) -> Failure:
+    """Return the failure of a replica that was up; ``what`` it did is a verb in the past."""
+    text = f"Replica {name_replica(application, unit)} {what} on machine {machine} after it had come up"
+    return Failure(text, unit, machine)
+
+
 def find_exit(image: Image, names: Collection[str]) -> Failure | None:
     """Return the failure of one of these replicas that has exited with 0, and stays so."""
     for one in image.states.values():
-        if one.name in names and one.sub == "exited":
-            return Failure(
-                f"Unit {one.name} exited on machine {one.machine} after it had come up", one.name, one.machine
-            )
+        if one.name in names and one.name in image.units and one.sub == "exited":
+            return describe_late_failure(image.units[one.name].application, one.name, one.machine, "exited")
     return None
 
 
@@ -131,20 +126,6 @@ def with_names(image: Image, text: str) -> str:
     for machine in image.presence.values():
         text = text.replace(machine.id, machine.name or machine.id[:8])
     return text
-
-
-def in_words_of_replicas(text: str, application: str, units: Iterable[ReleaseUnit]) -> str:
-    """Return a sentence of fleet, which knows only units, for those who know only an application's replicas."""
-    names = {
-        one.name: name_replica(StoredUnit(one.name, "", application=application, service=one.service)) for one in units
-    }
-
-    def rename(match: re.Match[str]) -> str:
-        word = {"Unit ": "Replica ", "unit ": "replica "}.get(match[1], "")
-        return f"{word}{names[match[2]]}" if match[2] in names else match[0]
-
-    text = re.sub(r"([Uu]nit )?([\w@.-]+\.service)", rename, text)
-    return _STATE.sub(lambda match: _STATE_WORDS.get(match[1] or "", ""), text)
 
 
 def _replica(state: UnitState, wanted_hash: str) -> Replica:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from ...client.overview import AddressView, ApplicationView, MachineView, ReleaseView, ReplicaView
-from ...client.service_names import name_replica, short_name
+from ...client.service_names import name_replica, short_name, with_replica_names
 from ...common.releases import Application, Replica, StoredUnit
 from ...common.unit.name import is_template, name_timer
 from ...common.unit.progress import FAILED, LOOPING, REFUSED, STARTING, UP, standing
@@ -40,10 +40,12 @@ def _judge(unit: StoredUnit, replica: Replica) -> str:
 def _describe_job(view: ReplicaView, image: Image, machine: str) -> ReplicaView:
     record, timer = find_record(image, image.units[view.unit], machine), image.units[name_timer(view.unit)]
     is_on = is_scheduled(image, view.unit)
-    waits = "scheduled" if machine else "waiting"
+    is_known = is_on and bool(machine) and record.timer == timer.revision
+    waits = "scheduled" if is_known and record.due else "waiting"
     return replace(
         view,
         state="running" if record.is_running else waits if is_on else "stopped",
+        reason=view.reason or "its schedule has no next time" * (is_known and not record.due),
         schedule=next((one.value for one in timer.options if one.name == "OnCalendar"), ""),
         last_run=record.last and replace(record.last, machine=image.host_name(record.last.machine)),
         next_run=record.due if is_on and record.timer == timer.revision else 0,
@@ -52,16 +54,18 @@ def _describe_job(view: ReplicaView, image: Image, machine: str) -> ReplicaView:
 
 def list_replicas(image: Image, units: Sequence[StoredUnit]) -> Iterator[ReplicaView]:
     """Yield the replicas of an application's units. What has no container is shown only if it is not up."""
+    names = {one.name for one in units}
     for unit in (one for one in units if not is_template(one.name) and (one.claims.container or not one.up)):
         for replica in sorted(unit.replicas, key=lambda one: image.host_name(one.machine)) or [Replica("")]:
+            reason = replica.error or replica.last_error or ("" if unit.up else unit.reason)
             view = ReplicaView(
-                name_replica(unit),
+                name_replica(unit.application, unit.name),
                 short_name(unit.application, unit.service),
                 unit.name,
                 _judge(unit, replica),
                 replica.machine and image.host_name(replica.machine),
                 unit.claims.image,
-                with_names(image, replica.error or replica.last_error or ("" if unit.up else unit.reason)),
+                with_replica_names(with_names(image, reason), unit.application, names),
             )
             is_job = unit.claims.container and name_timer(unit.name) in image.units
             yield _describe_job(view, image, replica.machine) if is_job else view

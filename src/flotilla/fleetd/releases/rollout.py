@@ -19,7 +19,7 @@ from functools import partial
 from typing import Any, Protocol, cast
 
 from ... import etcd as e
-from ...client.service_names import short_name
+from ...client.service_names import name_replica, short_name, with_replica_names
 from ...common.machine_calls import ListUnhealthyUnits, ReportNetwork
 from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.network import ApplicationNetwork
@@ -48,7 +48,8 @@ from ...common.unit.actions import (
     steps,
 )
 from ...common.unit.claim import Claims
-from ..cluster.files import name_secrets_file
+from ...plan.secrets import Mask
+from ..cluster.files import FileError, name_secrets_file
 from ..cluster.model import LAUNCHED, JobState, RecordError, Unit, encode_record, encode_unit
 from ..cluster.remote_exec import Answer, Request, ask_machine
 from ..engine.engine import Engine
@@ -60,13 +61,14 @@ from ..volumes.migrations import has_stopped_service, list_pending
 from . import clones, error_rates, history, transition
 from .observe import (
     FailureDetector,
+    describe_late_failure,
     ends_running_job,
     find_exit,
-    in_words_of_replicas,
     list_failed,
     observe,
     with_names,
 )
+from .secrets import SecretStore
 from .store import ReleaseStore
 
 log = logging.getLogger(__name__)
@@ -144,6 +146,7 @@ class Phase:
         self._name = application.name
         self._leader = Leader(engine, store.etcd, partial(ask_machine, machines.execute))
         self._reported_at = 0.0
+        self._mask = Mask()
         self._network: ApplicationNetwork | None = None
         """What this phase has stored last."""
         self.is_ending = False
@@ -165,6 +168,8 @@ class Phase:
                         raise RecordError("its record is missing in etcd")
                 except RecordError as error:
                     return await self._end(FAILED, message=f"the release cannot be read: {error}")
+                with suppress(FileError):  # a rollback must go on; no container has what cannot be decrypted
+                    self._mask = await SecretStore(self._store.files).read_mask(self._name)
                 return await work(release)
             except SupersededError:
                 return None
@@ -240,8 +245,7 @@ class Phase:
                 end = time.monotonic() + release.monitor
                 if failures[name] >= allowed[name] or state.active == "failed" or state.unhealthy:
                     what = "turned unhealthy" if state.unhealthy else "failed"
-                    text = f"Unit {name} {what} on machine {machine} after it had come up"
-                    return await self._fail(release, Failure(text, name, machine))
+                    return await self._fail(release, describe_late_failure(self._name, name, machine, what))
             failure = answers.result() if answers.done() else find_exit(image, launched & {*release.were_running})
             if failure:
                 return await self._fail(release, failure)
@@ -261,7 +265,7 @@ class Phase:
             if report.errors:
                 return Failure(f"The health of the replicas is not known, as machine {machine} {report.failure}")
             if name := next((name for name in report.get(ListUnhealthyUnits) if name in names), ""):
-                return Failure(f"Unit {name} turned unhealthy on machine {machine} after it had come up", name, machine)
+                return describe_late_failure(self._name, name, machine, "turned unhealthy")
         return None
 
     async def _await_recovery(self, release: Release, names: Collection[str]) -> None:
@@ -276,7 +280,7 @@ class Phase:
         unplaced = {name for name, unit in observe(image, image.units).units.items() if unit.has_no_place}
         release = replace(release, unplaced=(*release.unplaced, *unplaced))
         if failure := await self._converge(release, release.undo, release.network, release.undo_network):
-            text = self._reword(failure.text, release)
+            text = self._prepare_text(failure.text, release)
             return await self._end(FAILED, message=f"{self._status.message}. The rollback failed too: {text}")
         if release.seed.volumes:
             await self._leader.discard(release.seed)
@@ -307,11 +311,13 @@ class Phase:
         log.info("application %s is removed", self._name)
         return None
 
-    def _reword(self, text: str, release: Release) -> str:
-        return in_words_of_replicas(with_names(self._engine.image, text), self._name, (*release.units, *release.undo))
+    def _prepare_text(self, text: str, release: Release) -> str:
+        """Return a text as the history may keep it: with the names that people know, and without secrets."""
+        units = {one.name for one in (*release.units, *release.undo)}
+        return with_replica_names(with_names(self._engine.image, self._mask.apply(text)), self._name, units)
 
     async def _fail(self, release: Release, failure: Failure) -> None:
-        text = self._reword(failure.text, release)
+        text = self._prepare_text(failure.text, release)
         if failure.timed_out:
             text = f"No replica came up within {release.timeout} s: {text}"
         await self._end(ROLLING_BACK if release.can_be_undone else FAILED, message=text, logs=await self._logs(failure))
@@ -327,7 +333,7 @@ class Phase:
             async with asyncio.timeout(LOG_SECONDS):
                 async for answer in self._execute(failure.machine, request):
                     text += answer.text
-        lines = ["".join(filter(str.isprintable, line[:LOG_LINE_MAX])) for line in text.splitlines()]
+        lines = ["".join(filter(str.isprintable, line[:LOG_LINE_MAX])) for line in self._mask.apply(text).splitlines()]
         return tuple(program_lines(failure.unit, [line for line in lines if line.strip()])[-JOURNAL_LINES:])
 
     # units
@@ -375,9 +381,8 @@ class Phase:
                 answers = [one async for one in self._execute(machine, request)]
             if answers[-1].code:
                 why = " ".join("".join(one.text for one in answers).split())[:LOG_LINE_MAX]
-                return Failure(
-                    f"Unit {name} failed on machine {machine}, and does not start again: {why}", name, machine
-                )
+                text = f"Replica {name_replica(self._name, name)} failed on machine {machine}"
+                return Failure(f"{text}, and does not start again: {why}", name, machine)
             async with asyncio.timeout(STATE_SECONDS):
                 while self._engine.image.states.get((machine, name)) == before:
                     await self._engine.changed_since(self._engine.revision)
@@ -452,6 +457,7 @@ class Phase:
             release.timeout + JOB_FINISH_SECONDS * ends_running_job(self._engine.image, step),
             time.monotonic(),
             unplaced,
+            partial(name_replica, self._name),
         )
         wait.trust_order()
         while True:
@@ -485,7 +491,7 @@ class Phase:
             own = [name for name, service in services.items() if service == change.service]
             waiting = [name for name in own if name in pending]
             is_done = not waiting and all(name in done or name in wait.progress for name in own)
-            detail = self._reword(wait.progress[waiting[0]].text, release)[:LOG_LINE_MAX] if waiting else ""
+            detail = self._prepare_text(wait.progress[waiting[0]].text, release)[:LOG_LINE_MAX] if waiting else ""
             progress.append(
                 ServiceProgress(change.service, is_done, tuple(sorted(machines.get(change.service, ()))), detail)
             )

@@ -15,7 +15,7 @@ from ...common import codec
 from ...common.releases import Release
 from ...common.unit.records import FILES
 from ...plan.render.files import ENVIRONMENT, ClusterFile, files_of, user_of_template
-from ...plan.secrets import Secrets, list_outdated
+from ...plan.secrets import Mask, Secrets, list_outdated
 from ...spec import secret_uses
 from ...spec.deployment import Deployment
 from ...spec.replica import SECRET_PREFIX, reveal_secrets
@@ -39,6 +39,10 @@ class SecretStore:
         if (kv := await self._files.etcd.get(self._files.keys.file(name))) is None:
             return Secrets(), 0
         return codec.decode(Secrets, json.loads(self._files.cipher.open(name, kv.value).content)), kv.mod
+
+    async def read_mask(self, application: str) -> Mask:
+        """Return what hides an application's present secrets."""
+        return Mask((await self.read(application))[0].values)
 
     async def write(self, application: str, secrets: Secrets, revision: int) -> bool:
         """Store them unless their file has changed since a revision; returns whether they are stored."""

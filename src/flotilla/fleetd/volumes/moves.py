@@ -210,7 +210,7 @@ class Move:
     def _check_group(self) -> None:
         group, users = self._group(), Users(self._engine.image)
         if more := {other.name for one in group for other in users.group(one)} - {one.name for one in group}:
-            raise WorkError(f"its units have got {', '.join(sorted(more))} meanwhile: move it again")
+            raise WorkError(f"its services have got {', '.join(sorted(more))} meanwhile: move it again")
         if taken := [one.name for one in group if (self._target, one.name) in self._engine.image.volumes]:
             raise WorkError(f"the target has got its own {taken[0]} meanwhile: choose another machine")
 

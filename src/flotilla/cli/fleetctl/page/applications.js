@@ -94,10 +94,17 @@ function svg(tag, attributes, ...children) {
   return element;
 }
 
+/** The points of a Day of client/overview.py, each as its slot and its six figures. */
+function unpackDay([first, packed]) {
+  const data = new DataView(Uint8Array.from(atob(packed), (one) => one.charCodeAt(0)).buffer);
+  const read = (point) => Array.from({ length: 6 }, (_, field) => data.getFloat32(24 * point + 4 * field, true));
+  return Array.from({ length: data.byteLength / 24 }, (_, point) => [first + point, read(point)]);
+}
+
 /** A figure as it is now, above its last day. A time without a measurement has no bar. */
-function graph({ now = [0, 0, 0, 0, 0, 0], day = {} }, [title, take, words]) {
+function graph({ now = [0, 0, 0, 0, 0, 0], day = [0, ""] }, [title, take, words]) {
   const newest = Math.floor(Date.now() / 1000 / SLOT), height = 28;
-  const points = Object.entries(day).map(([slot, usage]) => [slot - newest + SLOTS - 1, take(usage, SLOT / 60)]).filter(([x, value]) => x >= 0 && value);
+  const points = unpackDay(day).map(([slot, usage]) => [slot - newest + SLOTS - 1, take(usage, SLOT / 60)]).filter(([x, value]) => x >= 0 && value);
   const most = Math.max(...points.map(([, value]) => value), 0), value = take(now, 1);
   const bars = points.map(([x, one]) => `M${x + 0.5} ${height}v${-Math.max(height * one / most, 1).toFixed(1)}`).join("");
   const label = most ? `${title} in the last day: at most ${words(most)}` : `${title}: nothing in the last day`;
