@@ -37,6 +37,7 @@ VERSIONS = {"bookworm": "252", "trixie": "257"}
 #: Line N of the unit is written half a second after START + N, and one of another unit just after it.
 START, COUNT, UNIT = 1_700_000_000, 300, "web.service"
 WEB = LogSource("web", "shop-web")
+ODD = ("\x1b[31mred\r", "two\n\nMESSAGE=lines", "", "zwölf\t=", "long " * 4096)
 #: --lines, --since and --until in seconds after START, and the lines that they mean.
 CASES = [
     (3, None, None, range(297, 300)),
@@ -71,6 +72,11 @@ def journal(tmp_path_factory: pytest.TempPathFactory) -> Path:
             (600_000, "other.service", "other", "shop-db", 0),
             (700_000, "user.service", "forged", "shop-web", 1000),
         )
+    ]
+    entries += [
+        f"__REALTIME_TIMESTAMP={(START + COUNT) * 10**6}\n__MONOTONIC_TIMESTAMP={COUNT * 10**6}\n_BOOT_ID={'b' * 32}\n"
+        f"_UID=0\nFLOTILLA_SERVICE=shop-odd\nMESSAGE\n{len(text.encode()).to_bytes(8, 'little').decode()}{text}\n\n"
+        for text in ODD
     ]
     file = tmp_path_factory.mktemp("journal") / "test.journal"
     writer = [*unpack("bookworm", "systemd-journal-remote"), f"--output={file}", "-"]
@@ -133,6 +139,12 @@ async def test_a_pattern_is_applied_before_the_last_lines_are_counted() -> None:
     (problem,) = await read_logs(ReadLogs(both, tail=5, grep="("))
     assert "core-a" in problem
     assert "Bad pattern" in problem
+
+
+async def test_lines_stay_as_they_were_written() -> None:
+    for tail, grep in ((None, ""), (9, ".")):
+        found = await read_logs(ReadLogs((LogSource("odd", "shop-odd"),), tail=tail, grep=grep))
+        assert tuple(line[3] for line in found) == tuple(one for one in ODD if one or not grep)
 
 
 async def test_following_begins_with_the_last_lines() -> None:

@@ -14,7 +14,7 @@ import pytest
 import yaml
 from ansible.parsing.vault import VaultLib, VaultSecret
 from shop import WEB, Shop
-from test_streams import write_journalctl
+from test_streams import ENTRY, write_journalctl
 
 from flotilla.plan.secrets import Mask
 
@@ -142,8 +142,8 @@ def test_what_a_program_prints_of_a_secret_is_masked(shop: Shop, monkeypatch: py
     shop.cluster.journal = "cannot connect to db://shop:canary%2F1@db with canary/1"
     shop.cluster.fail("web:2")
     shop.write(2, web=USES)
-    entry = {"__REALTIME_TIMESTAMP": "1", "_SYSTEMD_UNIT": WEB[0], "MESSAGE": shop.cluster.journal}
-    write_journalctl(shop, monkeypatch, f"echo '{json.dumps(entry)}'")
+    entry = ENTRY.replace("it says why", shop.cluster.journal)
+    write_journalctl(shop, monkeypatch, f"echo '{entry}'")
     for said in (shop.refused("up"), shop.ok("history"), shop.ok("logs")):
         assert "cannot connect to db://shop:${PASSWORD}@db with ${PASSWORD}" in said
         assert "canary" not in said

@@ -146,10 +146,11 @@ def test_a_port_is_forwarded_for_several_connections(shop: Shop) -> None:
     assert shop("port-forward", "web", "70000")[0] == 2
 
 
-ENTRY = json.dumps(
-    {"__REALTIME_TIMESTAMP": "1700000000000001", "FLOTILLA_SERVICE": "shop-web", "MESSAGE": "it says why"}
-    | {"OBJECT_SYSTEMD_UNIT": "shop-web@7.service"}
-)
+ENTRY = """__REALTIME_TIMESTAMP=1700000000000001
+FLOTILLA_SERVICE=shop-web
+MESSAGE=it says why
+OBJECT_SYSTEMD_UNIT=shop-web@7.service
+"""
 
 
 def test_logs_come_from_all_machines_and_name_those_that_do_not_answer(
@@ -163,6 +164,8 @@ def test_logs_come_from_all_machines_and_name_those_that_do_not_answer(
     said = shop.refused("logs", "--tail=all")
     assert said == "web-7  | it says why\n" * 2 + "the lines of core-b are missing: no connection\n"
     assert "its services are: web" in shop.refused("logs", "db")
+    write_journalctl(shop, monkeypatch, "echo something else")
+    assert "has printed what is no entry" in shop.refused("logs")
 
 
 def test_a_followed_log_takes_in_a_machine_that_answers_again(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:

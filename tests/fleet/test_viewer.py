@@ -24,7 +24,7 @@ from flotilla.compose.extension import IN_COMPOSE
 from flotilla.etcd import op_put
 from flotilla.fleetd.api import app, connections, viewer
 from flotilla.fleetd.api.access import Client, Role
-from flotilla.fleetd.cluster.model import Machine, UnitState, encode_record
+from flotilla.fleetd.cluster.model import Machine, Unit, UnitState, encode_record
 from flotilla.fleetd.engine import notices
 from flotilla.fleetd.engine.image import Image
 from flotilla.fleetd.exported_metrics import metrics_of
@@ -222,7 +222,7 @@ def test_notices_and_metrics_quote_no_program() -> None:
         *(one for source in (notices.of_releases, notices.of_volumes) for one in source(image)),
         *notices.of_backups(image, 0),
         *notices.of_machines({}, image),
-        *notices._of_state(state, False, state.name, "core-01"),
+        *notices._of_state(state, Unit(state.name, ()), state.name, "core-01"),
     ]
     found = list(notices.decode(notices.encode(notices.Record(tuple(found)))).notices)
     assert sum(SECRET in one.text for one in found) == len(found) - 1 == 7

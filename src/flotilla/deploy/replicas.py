@@ -62,8 +62,12 @@ def restart_replica(cluster: Cluster, application: str, unit: str, machine: str,
 
 def poll_goals(cluster: Cluster, application: str, seconds: float, goals: Sequence[Goal]) -> None:
     """Wait as :data:`AwaitGoals` does, for so many seconds, over a transport that has no events."""
-    names, end = {goal.name for goal in goals}, time.monotonic() + seconds
-    while down := [one for one in cluster.state(application).own_units if one.name in names and not one.up]:
+    machines, end = {goal.name: goal.machine for goal in goals}, time.monotonic() + seconds
+
+    def is_up(unit: StoredUnit) -> bool:
+        return unit.up or any((one.machine, one.active) == (machines[unit.name], "active") for one in unit.replicas)
+
+    while down := [one for one in cluster.state(application).own_units if one.name in machines and not is_up(one)]:
         if time.monotonic() > end:
             why = _find_error(down[0]) or "see 'flotilla ps' and 'flotilla logs'"
             raise CtlError(
@@ -94,10 +98,13 @@ class Replicas:
     def _group(self, units: Sequence[StoredUnit]) -> list[list[StoredUnit]]:
         return group_by_level(units, self._state.release.description)
 
-    def _await(self, units: Sequence[StoredUnit], state: str) -> None:
+    def _await(self, units: Sequence[StoredUnit], state: str, machine: str = "") -> None:
         stops = state == "loaded"
         self._await_goals(
-            [Goal(one.name, state, stops=stops, replica=name_replica(self._name, one.name)) for one in units]
+            [
+                Goal(one.name, state, stops=stops, machine=machine, replica=name_replica(self._name, one.name))
+                for one in units
+            ]
         )
 
     def _launch(self, units: Sequence[StoredUnit]) -> None:
@@ -172,7 +179,7 @@ class Replicas:
         for unit in plan.running:
             for machine in self._find_machines(unit.name):
                 restart_replica(self._cluster, self._name, unit.name, machine, self._state.release)
+                self._await([unit], "launched", machine)
                 await_network(self._cluster, self._name)  # before the next one stops
-            self._await([unit], "launched")
             on_restart(unit)
         self._launch(plan.guests)

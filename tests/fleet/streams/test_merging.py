@@ -5,8 +5,6 @@
 
 from __future__ import annotations
 
-import json
-
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -61,11 +59,14 @@ def test_a_chatty_service_does_not_push_out_a_quiet_one() -> None:
 def test_entries_are_read_however_they_are_cut_and_whatever_they_hold() -> None:
     sources = [LogSource("agent", "shop-agent", ("shop-agent.service",), "core-a"), LogSource("web", "shop-web")]
     entries = [
-        {"FLOTILLA_SERVICE": "shop-web", "OBJECT_SYSTEMD_UNIT": "shop-web@7.service", "MESSAGE": list(b"\x1b[1m\xff")},
-        {"_SYSTEMD_UNIT": "shop-agent.service", "MESSAGE": ["first", "second"]},
-        {"_SYSTEMD_UNIT": "flotilla-proxy.service", "MESSAGE": None},
+        b"FLOTILLA_SERVICE=shop-web\nMESSAGE\n\n\0\0\0\0\0\0\0\x1b[1m\xff\n\nA=b\n"
+        b"OBJECT_SYSTEMD_UNIT=shop-web@7.service",
+        b"_SYSTEMD_UNIT=shop-agent.service\nMESSAGE=first\nMESSAGE=last",
+        b"_SYSTEMD_UNIT=flotilla-proxy.service",
     ]
-    data = b"".join(json.dumps({"__REALTIME_TIMESTAMP": "5", **one}).encode() + b"\n" for one in entries)
-    parser = EntryParser(sources)
-    lines = [line for start in range(0, len(data), 7) for line in parser.feed(data[start : start + 7])]
-    assert lines == [(5, "web", "7", "\x1b[1m\ufffd"), (5, "agent", "core-a", "first"), (5, "proxy", "", "")]
+    data = b"".join(b"__CURSOR=s=1\n__REALTIME_TIMESTAMP=5\n%s\n\n" % one for one in entries)
+    meant = [(5, "web", "7", "\x1b[1m\ufffd\n\nA=b"), (5, "agent", "core-a", "last"), (5, "proxy", "", "")]
+    for size in (1, 7, len(data)):
+        parser = EntryParser(sources)
+        assert [line for at in range(0, len(data), size) for line in parser.feed(data[at : at + size])] == meant
+        assert parser.is_complete

@@ -6,7 +6,8 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import cache
 from typing import Any, NoReturn
 
@@ -258,124 +259,192 @@ def _add_secret(parent: argparse.ArgumentParser) -> None:
     verb("export", "ask for a passphrase, and print all values as a file of Ansible Vault", "export >secrets.yml")
 
 
-def _add_daily(verb: Callable[..., argparse.ArgumentParser]) -> None:
-    _add_secret(verb("secret", "secrets", "keep variables in the cluster, encrypted", "secret set SMTP_PASSWORD"))
-    verb("build", "project", "build images on a machine; the next up deploys them", "build web", services=True)
-    config = verb("config", "project", "check the compose files, and print them as they are read", "config -q")
-    config.add_argument("--format", choices=("yaml", "json"), default="yaml")
-    config.add_argument("-q", "--quiet", action="store_true", help="only check them")
-    config.add_argument("--services", action="store_true", help="only print the names of the services")
-    port = verb("port", "show", "print the address at which a port of a service is published", "port web 8000")
-    port.add_argument("service", metavar="SERVICE")
-    port.add_argument("port", type=count, metavar="PORT")
-    port.add_argument("--protocol", choices=("tcp", "udp"), default="tcp")
-    stats = verb("stats", "show", "show what services take, and how they answer", "stats web", services=True)
-    stats.add_argument("--no-stream", action="store_true", help="show it once, also on a terminal")
-    _add_format(stats)
+def _add_services(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("services", nargs="*", metavar="SERVICE", help="default: all")
 
 
-def _add_cluster(verb: Callable[..., argparse.ArgumentParser]) -> None:
-    _add_format(verb("status", "show", "show machines, applications, and what needs attention", "status"))
-    drain = verb("drain", "cluster", "move all replicas and volumes off machines, until undrain", "drain node-2")
-    drain.add_argument("--keep-volumes", action="store_true", help="as for a reboot: services with data stop and wait")
-    for one in (drain, verb("undrain", "cluster", "use drained machines again", "undrain node-2")):
-        one.add_argument("machines", nargs="+", metavar="MACHINE")
-    notify = verb("notify", "cluster", "try whether alarms and the heartbeat arrive", "notify --test")
-    notify.add_argument("--test", action="store_true", help="send a message and a heartbeat from one machine")
-    web = verb("web", "cluster", "show the applications in this computer's browser", "web --write")
-    web.add_argument("--no-browser", action="store_true", help="only print the address")
-    web.add_argument("--write", action="store_true", help="let the page roll back, restart and drain")
+def _add_down(parser: argparse.ArgumentParser) -> None:
+    _add_release(parser, waits=False)
+    parser.add_argument(
+        "-v", "--volumes", action="store_true", help="also remove its volumes, after listing them and asking"
+    )
+    parser.add_argument("-y", "--yes", action="store_true", help="do not ask")
 
 
-def parser() -> Parser:
-    """Return the parser. In its result, ``target`` is the module and function that run the verb."""
+def _add_rollback(parser: argparse.ArgumentParser) -> None:
+    _add_release(parser)
+    parser.add_argument("number", nargs="?", type=count, metavar="N", help="default: the one before")
+    parser.add_argument("-y", "--yes", action="store_true", help="do not ask about migrations and secrets")
+
+
+def _add_scale(parser: argparse.ArgumentParser) -> None:
+    _add_release(parser)
+    parser.add_argument("counts", nargs="+", metavar="SERVICE=N")
+
+
+def _add_network(parser: argparse.ArgumentParser) -> None:
+    text = "connect to each name that this service resolves, from its container"
+    parser.add_argument("client", nargs="?", metavar="SERVICE", help=text)
+    parser.add_argument(
+        "name", nargs="?", metavar="NAME[:PORT]", help="only this one; the exit status tells whether it answers"
+    )
+    _add_format(parser)
+
+
+def _add_verify(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("copy", nargs="?", choices=("standby", "backup"), help="default: all that it has")
+
+
+def _add_port_forward(parser: argparse.ArgumentParser) -> None:
+    _add_index(parser)
+    parser.add_argument("service", metavar="SERVICE")
+    parser.add_argument("ports", nargs="+", metavar="[LOCAL:]PORT", help="at 127.0.0.1; :PORT takes any free one")
+
+
+def _add_run(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--rm", action="store_true", help="accepted; the container is always removed")
+    parser.add_argument("--entrypoint", help="in place of the image's")
+    _add_command(parser)
+
+
+def _add_config(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--format", choices=("yaml", "json"), default="yaml")
+    parser.add_argument("-q", "--quiet", action="store_true", help="only check them")
+    parser.add_argument("--services", action="store_true", help="only print the names of the services")
+
+
+def _add_port(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("service", metavar="SERVICE")
+    parser.add_argument("port", type=count, metavar="PORT")
+    parser.add_argument("--protocol", choices=("tcp", "udp"), default="tcp")
+
+
+def _add_stats(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--no-stream", action="store_true", help="show it once, also on a terminal")
+    _add_format(parser)
+
+
+def _add_machines(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("machines", nargs="+", metavar="MACHINE")
+
+
+def _add_drain(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--keep-volumes", action="store_true", help="as for a reboot: services with data stop and wait")
+    _add_machines(parser)
+
+
+def _add_notify(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--test", action="store_true", help="send a message and a heartbeat from one machine")
+
+
+def _add_web(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--no-browser", action="store_true", help="only print the address")
+    parser.add_argument("--write", action="store_true", help="let the page roll back, restart and drain")
+
+
+def _add_completion(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("shell", choices=("bash",))
+    parser.add_argument("words", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
+
+
+class _Verb:
+    """A command. ``module`` runs it, its ``example`` begins with its name, and each of ``adders`` adds arguments."""
+
+    def __init__(
+        self, example: str, module: str, text: str, *adders: Callable[[argparse.ArgumentParser], None]
+    ) -> None:
+        self.name, self._example, self._module, self._text, self._adders = (
+            example.split()[0],
+            example,
+            module,
+            text,
+            adders,
+        )
+
+    def add_to(self, verbs: Any) -> None:
+        target = f"{self._module}:{self.name.replace('-', '_')}_command"
+        own = _add_verb(verbs, self.name, target, self._text, self._example)
+        for add in self._adders:
+            add(own)
+
+
+_VERBS = (
+    _Verb(
+        "up -f compose.yaml --wait",
+        "releases",
+        "deploy the compose file as a new release, if anything has changed",
+        _add_services,
+        _add_up,
+    ),
+    _Verb("down -v", "releases", "remove the application and its history; volumes stay", _add_down),
+    _Verb("rollback 7", "releases", "return to an earlier release, or cancel the one being deployed", _add_rollback),
+    _Verb("scale web=5", "releases", "change numbers of replicas, until the next up", _add_scale),
+    _Verb("ps web", "show", "list the replicas, with their machines and states", _add_services, _add_format),
+    _Verb("ls", "show", "list the applications of the cluster", _add_format),
+    _Verb("history -p shop", "show", "list the application's last ten releases", _add_format),
+    _Verb("network web db", "network", "show the links between machines, or why a name does not answer", _add_network),
+    _Verb("volume ls", "volumes", "list, move, copy and remove volumes", _add_volume),
+    _Verb("backup ls", "backups", "back up all data of the application now, or list its backups", _add_backup),
+    _Verb(
+        "restore --time yesterday",
+        "backups",
+        "give the application the data of a copy, and set its own aside",
+        _add_restore,
+    ),
+    _Verb(
+        "verify backup",
+        "backups",
+        "prove the standby copy and the newest backup by starting a clone of each",
+        _add_verify,
+    ),
+    _Verb(
+        "logs -f --grep=ERROR web", "logs", "print what services have written on any machine", _add_services, _add_logs
+    ),
+    _Verb("exec db psql -U shop", "commands", "run a command in a replica's container", _add_command),
+    _Verb("cp db:/tmp/dump.sql .", "container_copy", "copy files into the containers of a service, or out", _add_cp),
+    _Verb("port-forward db 5432", "port_forward", "reach a replica's port from this computer", _add_port_forward),
+    _Verb("run --rm web ./manage.py check", "commands", "run a command in a new container of a service", _add_run),
+    _Verb("restart web", "replicas", "restart replicas, one after the other", _add_services),
+    _Verb("stop worker", "replicas", "stop replicas; they stay on their machines", _add_services),
+    _Verb("start worker", "replicas", "start replicas that were stopped, or run a job now", _add_services),
+    _Verb("pull web", "releases", "pull the images on all machines; the next up deploys them", _add_services),
+    _Verb("secret set SMTP_PASSWORD", "secrets", "keep variables in the cluster, encrypted", _add_secret),
+    _Verb("build web", "project", "build images on a machine; the next up deploys them", _add_services),
+    _Verb("config -q", "project", "check the compose files, and print them as they are read", _add_config),
+    _Verb("port web 8000", "show", "print the address at which a port of a service is published", _add_port),
+    _Verb("stats web", "show", "show what services take, and how they answer", _add_services, _add_stats),
+    _Verb("status", "show", "show machines, applications, and what needs attention", _add_format),
+    _Verb("drain node-2", "cluster", "move all replicas and volumes off machines, until undrain", _add_drain),
+    _Verb("undrain node-2", "cluster", "use drained machines again", _add_machines),
+    _Verb("notify --test", "cluster", "try whether alarms and the heartbeat arrive", _add_notify),
+    _Verb("web --write", "cluster", "show the applications in this computer's browser", _add_web),
+    _Verb(
+        "completion bash",
+        "completion",
+        "print what makes a shell complete commands, flags and services",
+        _add_completion,
+    ),
+)
+
+
+def parser(only: Sequence[str] = ()) -> Parser:
+    """Return the parser. In its result, ``target`` is the module and function that run the verb.
+
+    :param only: the verbs that it has to know; by default all
+    """
     main = Parser(prog="flotilla", description="Deploys and operates applications on a cluster.", epilog=_EXAMPLES)
     main.add_argument("-v", "--version", action="version", version=f"flotilla version {__version__}")
     _add_common(main)
     verbs = main.add_subparsers(title="commands", metavar="COMMAND", dest="verb")
-
-    def verb(name: str, module: str, text: str, example: str, services: bool = False) -> argparse.ArgumentParser:
-        own = _add_verb(verbs, name, f"{module}:{name.replace('-', '_')}_command", text, example)
-        if services:
-            own.add_argument("services", nargs="*", metavar="SERVICE", help="default: all")
-        return own
-
-    _add_up(
-        verb(
-            "up",
-            "releases",
-            "deploy the compose file as a new release, if anything has changed",
-            "up -f compose.yaml --wait",
-            services=True,
-        )
-    )
-    down = verb("down", "releases", "remove the application and its history; volumes stay", "down -v")
-    _add_release(down, waits=False)
-    down.add_argument(
-        "-v", "--volumes", action="store_true", help="also remove its volumes, after listing them and asking"
-    )
-    down.add_argument("-y", "--yes", action="store_true", help="do not ask")
-    rollback = verb(
-        "rollback", "releases", "return to an earlier release, or cancel the one being deployed", "rollback 7"
-    )
-    _add_release(rollback)
-    rollback.add_argument("number", nargs="?", type=count, metavar="N", help="default: the one before")
-    rollback.add_argument("-y", "--yes", action="store_true", help="do not ask about migrations and secrets")
-    scale = verb("scale", "releases", "change numbers of replicas, until the next up", "scale web=5")
-    _add_release(scale)
-    scale.add_argument("counts", nargs="+", metavar="SERVICE=N")
-    _add_format(verb("ps", "show", "list the replicas, with their machines and states", "ps web", services=True))
-    _add_format(verb("ls", "show", "list the applications of the cluster", "ls"))
-    _add_format(verb("history", "show", "list the application's last ten releases", "-p shop history"))
-    network = verb(
-        "network", "network", "show the links between machines, or why a name does not answer", "network web db"
-    )
-    network.add_argument(
-        "client",
-        nargs="?",
-        metavar="SERVICE",
-        help="connect to each name that this service resolves, from its container",
-    )
-    network.add_argument(
-        "name", nargs="?", metavar="NAME[:PORT]", help="only this one; the exit status tells whether it answers"
-    )
-    _add_format(network)
-    _add_volume(verb("volume", "volumes", "list, move, copy and remove volumes", "volume ls"))
-    _add_backup(verb("backup", "backups", "back up all data of the application now, or list its backups", "backup ls"))
-    _add_restore(
-        verb(
-            "restore",
-            "backups",
-            "give the application the data of a copy, and set its own aside",
-            "restore --time yesterday",
-        )
-    )
-    verify = verb(
-        "verify", "backups", "prove the standby copy and the newest backup by starting a clone of each", "verify backup"
-    )
-    verify.add_argument("copy", nargs="?", choices=("standby", "backup"), help="default: all that it has")
-    _add_logs(verb("logs", "logs", "print what services have written on any machine", "logs -f --grep=ERROR web", True))
-    _add_command(verb("exec", "commands", "run a command in a replica's container", "exec db psql -U shop"))
-    _add_cp(
-        verb("cp", "container_copy", "copy files into the containers of a service, or out", "cp db:/tmp/dump.sql .")
-    )
-    forward = verb("port-forward", "port_forward", "reach a replica's port from this computer", "port-forward db 5432")
-    _add_index(forward)
-    forward.add_argument("service", metavar="SERVICE")
-    forward.add_argument("ports", nargs="+", metavar="[LOCAL:]PORT", help="at 127.0.0.1; :PORT takes any free one")
-    run = verb("run", "commands", "run a command in a new container of a service", "run --rm web ./manage.py check")
-    run.add_argument("--rm", action="store_true", help="accepted; the container is always removed")
-    run.add_argument("--entrypoint", help="in place of the image's")
-    _add_command(run)
-    verb("restart", "replicas", "restart replicas, one after the other", "restart web", services=True)
-    verb("stop", "replicas", "stop replicas; they stay on their machines", "stop worker", services=True)
-    verb("start", "replicas", "start replicas that were stopped, or run a job now", "start worker", services=True)
-    verb("pull", "releases", "pull the images on all machines; the next up deploys them", "pull web", services=True)
-    _add_daily(verb)
-    _add_cluster(verb)
-    completion = verb(
-        "completion", "completion", "print what makes a shell complete commands, flags and services", "completion bash"
-    )
-    completion.add_argument("shell", choices=("bash",))
-    completion.add_argument("words", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
+    for verb in (one for one in _VERBS if one.name in only or not only):
+        verb.add_to(verbs)
     return main
+
+
+def parse(words: Sequence[str]) -> argparse.Namespace:
+    """Return what a command line says. Raises UsageError."""
+    # To add all verbs takes a fifth of a short command's time, and only help and errors list them.
+    if "-h" not in words and "--help" not in words:
+        with suppress(UsageError):
+            return parser(only=words).parse_args(words)
+    return parser().parse_args(words)

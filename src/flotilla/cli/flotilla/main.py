@@ -17,16 +17,15 @@ from importlib import import_module
 
 from ...client.errors import CtlError, UsageError
 from ..fleetctl.main import guarded
-from .arguments import parser
+from .arguments import parse, parser
 from .context import Context
 
 
 def _run(argv: list[str]) -> int:
-    main_parser = parser()
     try:
-        arguments = main_parser.parse_args([*argv[1:], "--help"] if argv[:1] == ["help"] else argv)
+        arguments = parse([*argv[1:], "--help"] if argv[:1] == ["help"] else argv)
         if not arguments.verb:
-            main_parser.print_help()
+            parser().print_help()
             return 0
         module, _colon, function = arguments.target.partition(":")
         load = partial(import_module, f".{module}", __package__)

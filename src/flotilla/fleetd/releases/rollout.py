@@ -380,7 +380,7 @@ class Phase:
             async with asyncio.timeout(seconds):
                 answers = [one async for one in self._execute(machine, request)]
             if answers[-1].code:
-                why = " ".join("".join(one.text for one in answers).split())[:LOG_LINE_MAX]
+                why = " ".join(self._mask.apply("".join(one.text for one in answers)).split())[:LOG_LINE_MAX]
                 text = f"Replica {name_replica(self._name, name)} failed on machine {machine}"
                 return Failure(f"{text}, and does not start again: {why}", name, machine)
             async with asyncio.timeout(STATE_SECONDS):

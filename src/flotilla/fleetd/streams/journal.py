@@ -8,13 +8,13 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import re
 import resource
 import signal
 import time
-from collections.abc import AsyncGenerator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
-from typing import Any
 
 from ...client import stream_calls as calls
 from ...client.logs import PROXY, Line
@@ -28,7 +28,10 @@ GREP_SECONDS = 30
 #: journalctls of one stream that run at one time.
 AT_ONCE = 4
 _OWN_FIELD, _IDENTIFIER = "_SYSTEMD_UNIT", "SYSLOG_IDENTIFIER"
-_FIELDS = ",".join(("MESSAGE", SERVICE_FIELD, UNIT_FIELD, _OWN_FIELD))
+_FIELDS = ("__REALTIME_TIMESTAMP", "MESSAGE", SERVICE_FIELD, UNIT_FIELD, _OWN_FIELD)
+_WANTED = "|".join(f"{name}=(.*)\n" for name in _FIELDS)
+#: Fields of text, and after them the name of a binary one, or the empty line that ends an entry.
+_TEXT_FIELDS = re.compile(rf"(?:{_WANTED}|\w+=.*\n)*(?:(?P<binary>\w*)\n)?".encode())
 #: Characters of a line beyond which it is cut. Only a program that writes to journald itself can make one so long.
 _LINE_MAX = 64 * 1024
 
@@ -80,21 +83,33 @@ def build_matches(sources: Sequence[LogSource]) -> list[str]:
 
 
 def build_command(sources: Sequence[LogSource], since: int, until: int, grep: str, *options: str) -> list[str]:
-    """Return the journalctl that prints entries as JSON. Times are in microseconds since the epoch, or 0. Pure."""
+    """Return the journalctl that prints entries. Times are in microseconds since the epoch, or 0. Pure."""
     times = (("since", since), ("until", until))
     return [
-        *("journalctl", "--no-pager", "--quiet", "--all", "--output=json", f"--output-fields={_FIELDS}", *options),
+        *("journalctl", "--no-pager", "--quiet", "--all", "--output=export"),  # JSON takes it twice as long
+        *(f"--output-fields={','.join(_FIELDS[1:])}", *options),
         *(f"--{flag}=@{moment // 10**6}.{moment % 10**6:06d}" for flag, moment in times if moment),
         *((f"--grep={grep}", "--case-sensitive=true") if grep else ()),
         *build_matches(sources),
     ]
 
 
-def _read_text(message: object) -> str:
-    """Return a field that is no plain text: journalctl gives bytes as numbers, and several values as a list."""
-    if isinstance(message, list) and all(isinstance(one, int) for one in message):
-        return bytes(message).decode("utf-8", "replace")
-    return _read_text(message[0]) if isinstance(message, list) else str(message or "")
+def _split_entry(data: bytes, start: int) -> tuple[Sequence[bytes], int]:
+    """Return the values of ``_FIELDS`` in the entry at an offset, and its end; 0 for that if it is incomplete.
+
+    The source is "Journal Export Format" in systemd's documentation: a value with control characters has its length.
+    """
+    found: Sequence[bytes] = ()
+    while (match := _TEXT_FIELDS.match(data, start)) and match.lastgroup:
+        *values, binary = match.groups(b"")
+        values, start = [old or new for old, new in zip(found, values, strict=True)] if found else values, match.end()
+        if not binary:
+            return values, start
+        end = start + 8 + int.from_bytes(data[start : start + 8], "little")
+        if binary.decode() in _FIELDS:
+            values[_FIELDS.index(binary.decode())] = data[start + 8 : end]
+        found, start = values, min(end + 1, len(data))
+    return (), 0
 
 
 class EntryParser:
@@ -103,25 +118,38 @@ class EntryParser:
     def __init__(self, sources: Sequence[LogSource]) -> None:
         self._by_service = {one.service: one for one in sources if one.service}
         self._by_unit = {unit: one for one in sources for unit in one.units}
-        self._labels: dict[tuple[str, str], tuple[str, str]] = {}
+        self._labels: dict[tuple[bytes, bytes], tuple[str, str]] = {}
         self._rest = b""
 
-    def _find_label(self, service: str, unit: str) -> tuple[str, str]:
-        source = self._by_service.get(service) or self._by_unit.get(unit)
-        label = (source.name, instance_of(unit) or source.replica) if source else (PROXY, "")
+    def _find_label(self, service: bytes, unit: bytes) -> tuple[str, str]:
+        name = unit.decode(errors="replace")
+        source = self._by_service.get(service.decode(errors="replace")) or self._by_unit.get(name)
+        label = (source.name, instance_of(name) or source.replica) if source else (PROXY, "")
         return self._labels.setdefault((service, unit), label)
-
-    def _convert(self, entry: Mapping[str, Any]) -> Line:
-        key = str(entry.get(SERVICE_FIELD)), str(entry.get(UNIT_FIELD) or entry.get(_OWN_FIELD))
-        service, replica = self._labels.get(key) or self._find_label(*key)
-        text = text if isinstance(text := entry.get("MESSAGE"), str) else _read_text(text)
-        return int(entry["__REALTIME_TIMESTAMP"]), service, replica, text[:_LINE_MAX]
 
     def feed(self, data: bytes) -> list[Line]:
         """Return the lines of the entries that are complete with these bytes. Raises ValueError."""
-        whole, _newline, self._rest = (self._rest + data).rpartition(b"\n")
-        # one call for all entries takes half the time
-        return [*map(self._convert, json.loads(b"[%s]" % whole.replace(b"\n", b","), strict=False))]
+        data, start, lines = self._rest + data, 0, list[Line]()
+        while (entry := _split_entry(data, start))[1]:
+            (moment, text, service, unit, own_unit), start = entry
+            key = service, unit or own_unit
+            name, replica = self._labels.get(key) or self._find_label(*key)
+            lines.append((int(moment), name, replica, text.decode("utf-8", "replace")[:_LINE_MAX]))
+        self._rest = data[start:]
+        return lines
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether all that it was fed has become lines."""
+        return not self._rest
+
+
+async def _read_batch(output: asyncio.StreamReader, follows: bool) -> bytes:
+    """journalctl writes 4 KiB at a time, and a message for each of those would cost more than the lines do."""
+    try:
+        return await (output.read if follows else output.readexactly)(calls.CHUNK * 4)
+    except asyncio.IncompleteReadError as end:
+        return end.partial
 
 
 async def _read(sources: Sequence[LogSource], words: Sequence[str], seconds: int) -> AsyncGenerator[list[Line], None]:
@@ -132,7 +160,7 @@ async def _read(sources: Sequence[LogSource], words: Sequence[str], seconds: int
             os.setpriority(os.PRIO_PROCESS, process.pid, 19)  # fleetd's lease comes first
             if seconds:
                 resource.prlimit(process.pid, resource.RLIMIT_CPU, (seconds, seconds))
-        while data := await process.output.read(calls.CHUNK * 2):
+        while data := await _read_batch(process.output, "--follow" in words):
             if lines := parser.feed(data):
                 yield lines
         said, status = (await process.errors.read(2000)).decode(errors="replace").strip(), await process.wait()
@@ -140,6 +168,8 @@ async def _read(sources: Sequence[LogSource], words: Sequence[str], seconds: int
         raise OSError(f"the search has taken more than {seconds} s: simplify --grep, or limit it with --since")
     if status and (said or status != 1):  # it ends with 1 if a pattern matches nothing
         raise OSError(f"journalctl has failed: {said or f'status {status}'}")
+    if not parser.is_complete:
+        raise OSError("journalctl has printed what is no entry: check the journal with 'journalctl --verify'")
 
 
 async def _send(channel: Channel, sources: Sequence[LogSource], words: Sequence[str], seconds: int) -> None:
