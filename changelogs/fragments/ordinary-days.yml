@@ -7,6 +7,7 @@ major_changes:
   - The cluster keeps the secrets of applications (``flotilla secret``, module ``application_secret``).
   - A release that answers clearly more requests with a status from 500 is rolled back.
 minor_changes:
+  - Logs and history mask the values of secrets, and ``secret set --previous`` brings back one that was replaced.
   - New modules ``rollback``, ``scale`` and ``restart``.
   - Jobs have a ``time_limit``. A run that never began is made up once, and one that fails or is cut is a notice.
   - Members of etcd send an alarm when the quorum is lost, and ``fleet_heartbeat_url`` reveals a dead cluster.

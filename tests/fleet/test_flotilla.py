@@ -254,6 +254,10 @@ def test_ps_says_why_a_replica_fails_while_it_waits_for_its_next_try(
     await_row("restarting", "the port is taken")
     enter("active", "running")
     await_row("running", "")
+    enter("activating", "auto-restart")
+    enter("activating", "start")
+    wait("its back-off", SECONDS, lambda: shop.cluster.run(shop.cluster.api.states(unit=unit))[0].sub == "start")
+    await_row("restarting", "")
 
 
 def test_a_second_deployment_is_refused_and_the_first_goes_on(shop: Shop) -> None:

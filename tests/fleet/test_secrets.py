@@ -147,8 +147,42 @@ def test_what_a_program_prints_of_a_secret_is_masked(shop: Shop, monkeypatch: py
     for said in (shop.refused("up"), shop.ok("history"), shop.ok("logs")):
         assert "cannot connect to db://shop:${PASSWORD}@db with ${PASSWORD}" in said
         assert "canary" not in said
+    shop.ok("secret", "set", "PASSWORD=another one")
+    assert "canary" not in shop.ok("logs")
 
 
 def test_a_mask_takes_lines_and_longer_values_first_and_leaves_short_ones() -> None:
-    mask = Mask({"A": "password", "B": "password-2", "KEY": 'line "one"\nline two\n', "PIN": "200"})
+    mask = Mask({"A": "password", "B": "password-2", "KEY": 'line "one"\nline two\n', "PIN": "200"}.items())
     assert mask.apply(r"200 password-2 password line two line \"one\"") == "200 ${B} ${A} ${KEY} ${KEY}"
+
+
+def test_a_generated_value_comes_back_after_others_were_tried(shop: Shop) -> None:
+    shop.write(1, web=USES)
+    shop.ok("secret", "set", "--generate", "PASSWORD")
+    assert "has no previous value" in shop.refused("secret", "set", "--previous", "PASSWORD")
+    shop.ok("up")
+    (generated,) = set(re.findall(r"db://shop:\w{64}@db", read_files(shop)))
+    for value in ("one", "two"):
+        shop.ok("secret", "set", f"PASSWORD={value}")
+        shop.ok("rollback", "1", "--yes")
+    shop.ok("secret", "set", "--previous", "PASSWORD")
+    assert ("up to date" in shop.ok("up"), generated in read_files(shop)) == (True, True)
+
+    shop.ok("stop")
+    said = shop.ok("secret", "set", "--previous", "PASSWORD")
+    assert ("Stopped until 'flotilla start': web." in said, " up" in said) == (True, False), said
+    shop.ok("start")
+    assert "db://shop:two@db" in read_files(shop)
+
+
+def test_a_clone_starts_with_the_secrets_that_it_uses_and_loses_them_at_its_end(shop: Shop) -> None:
+    def list_names(application: str) -> list[str]:
+        return [one["name"] for one in json.loads(shop.ok("-p", application, "secret", "ls", "--format=json"))]
+
+    shop.write(1, web=USES)
+    shop.ok("secret", "set", "--generate", "PASSWORD", "UNUSED")
+    shop.ok("up")
+    shop.ok("-p", "preview", "up", "--clone", "shop")
+    assert list_names("preview") == ["PASSWORD"]
+    shop.ok("-p", "preview", "down", "--yes")
+    assert (list_names("preview"), list_names("shop")) == ([], ["PASSWORD", "UNUSED"])

@@ -68,6 +68,7 @@ class SecretChange:
     """The body of ``PATCH``. It is carried out whole or not at all.
 
     :ivar generate: those that get a random value, unless they have one
+    :ivar revert: those that get their previous value back
     """
 
     values: Mapping[str, str] = field(default_factory=dict, repr=False)
@@ -75,6 +76,12 @@ class SecretChange:
     remove: tuple[str, ...] = ()
     author: str = ""
     dry_run: bool = False
+    revert: tuple[str, ...] = ()
+
+    @property
+    def set_names(self) -> list[str]:
+        """The names of those that are to have a value."""
+        return [*self.values, *self.generate, *self.revert]
 
 
 @dataclass(frozen=True)

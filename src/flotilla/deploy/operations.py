@@ -84,15 +84,18 @@ def change_secrets(
         after = cluster.change_secrets(application, replace(change, author=local_author(), dry_run=options.dry_run))
     except RejectedError as error:
         raise RefusedError([str(error)]) from None
-    named = {*change.values, *change.generate}
-    if options.dry_run or not any(one.is_outdated and one.name in named for one in after.secrets):
+    outdated = [one.name for one in after.secrets if one.is_outdated and one.name in change.set_names]
+    if options.dry_run or not outdated:
         return after, None
     try:
         return after, _carry_out(
             cluster, state, replace(options.make_request(state), apply_secrets=True), options, observer or Observer()
         )
     except (RefusedError, ReleaseFailedError) as error:
-        kept = "The new value is stored, and the next deployment uses it; services run with the earlier one."
+        kept = (
+            "The new value is stored, and the next deployment uses it; services run with the earlier one. To store that"
+            f" again: flotilla -p {application} secret set --previous {' '.join(outdated)}"
+        )
         raise CtlError(f"{'; '.join(error.errors) if isinstance(error, RefusedError) else error}\n{kept}") from None
 
 

@@ -143,6 +143,13 @@ class ReleasePlan:
         """Its conflicts and errors, a sentence each."""
         return [*(one.text for one in self.conflicts), *self.errors]
 
+    @property
+    def stopped_services(self) -> list[str]:
+        """The services that it changes, and leaves as stopped as they were."""
+        loaded = (one for one in self.release.units if one.state == "loaded" and one.claims.container)
+        stopped = {one.service for one in loaded if not runs_once(one.options)}
+        return [one.service for one in self.changes if one.service in stopped]
+
 
 def differs(unit: ReleaseUnit, stored: StoredUnit | None) -> bool:
     """Whether storing or removing a unit changes what the cluster has."""

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from urllib.parse import quote
 
@@ -39,9 +39,13 @@ class Secret:
 
 @dataclass(frozen=True)
 class Secrets:
-    """The content of an application's file of secrets."""
+    """The content of an application's file of secrets.
+
+    :ivar previous: the value that each has replaced, which data may need and which perhaps nobody has seen
+    """
 
     secrets: Mapping[str, Secret] = field(default_factory=dict)
+    previous: Mapping[str, Secret] = field(default_factory=dict)
 
     @property
     def values(self) -> dict[str, str]:
@@ -55,8 +59,8 @@ class Mask:
     occurs by chance, and its mask would give it away.
     """
 
-    def __init__(self, values: Mapping[str, str] | None = None) -> None:
-        lines = ((line.strip(), name) for name, value in (values or {}).items() for line in value.splitlines())
+    def __init__(self, values: Iterable[tuple[str, str]] = ()) -> None:
+        lines = ((line.strip(), name) for name, value in values for line in value.splitlines())
         self._names = {
             form: name
             for line, name in lines
@@ -116,7 +120,7 @@ def explain_generated_backup_password(name: str) -> str:
 
 
 def _find_value_errors(change: SecretChange) -> Iterator[str]:
-    names = [*change.values, *change.generate, *change.remove]
+    names = [*change.set_names, *change.remove]
     if wrong := [name for name in names if not SECRET_NAME.fullmatch(name)]:
         # not shown: it may be a value that was given in the wrong place
         yield f'{len(wrong)} of the names are invalid: use letters, digits, "_", "." and "-", and no digit first'
@@ -157,12 +161,25 @@ def apply_change(
         for name in new
         if name in variables
     ]
+    errors += [f"{name} has no previous value: give it one" for name in change.revert if name not in known.previous]
     if errors:
         raise PlanError(*errors)
     after = {name: one for name, one in known.secrets.items() if name not in change.remove}
     after |= {name: Secret(generate(), generate()[:8], now, change.author, is_generated=True) for name in new}
+    after |= {name: replace(known.previous[name], time=now, author=change.author) for name in change.revert}
     for name, value in change.values.items():
         if name not in after or after[name].value != value:
             after[name] = Secret(value, generate()[:8], now, change.author)
         after[name] = replace(after[name], is_generated=False)
     return Secrets(dict(sorted(after.items())))
+
+
+def keep_previous(known: Secrets, after: Secrets, release: Release) -> Secrets:
+    """Return changed secrets with their previous values. One that the current release runs with is never dropped."""
+    in_use = {version for versions in release.secrets.values() for version in versions.values()}
+    previous = {}
+    for name, present in after.secrets.items():
+        earlier = (known.secrets.get(name), known.previous.get(name))
+        if others := [one for one in earlier if one and one.version != present.version]:
+            previous[name] = max(others, key=lambda one: one.version in in_use)
+    return replace(after, previous=previous)

@@ -129,7 +129,7 @@ def _list_logged(service: Service) -> dict[str, object]:
         "labels": [*config.labels.values()],
         "the first word of entrypoint": (config.entrypoint or ())[:1],
         "the first word of a command without entrypoint": () if config.entrypoint else service.command[:1],
-        "the first word of healthcheck": check[:1] if check and not isinstance(check, str) else (),
+        "the first word of healthcheck": check[:1] if isinstance(check, (list, tuple)) else (),
     }
     # such a text is in a variable, and has left that one's name: see compose/secret_arguments.py
     moved = {f"@{name}@": value for name, value in service.secret_environment.items()}

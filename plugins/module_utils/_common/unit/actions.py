@@ -175,12 +175,14 @@ class Failure:
     :ivar text: a sentence that has machine ids in it
     :ivar unit: the unit whose journal on ``machine`` says more, or ""
     :ivar timed_out: whether nothing failed, and the time ran out
+    :ivar is_running: whether the unit is up, and does its work badly
     """
 
     text: str
     unit: str = ""
     machine: str = ""
     timed_out: bool = False
+    is_running: bool = False
 
 
 class StepWait:

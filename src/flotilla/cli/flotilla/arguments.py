@@ -251,6 +251,7 @@ def _add_secret(parent: argparse.ArgumentParser) -> None:
     source = store.add_mutually_exclusive_group()
     source.add_argument("--generate", action="store_true", help="give a random value to those that have none")
     source.add_argument("--from-env", action="store_true", help="take the values from the environment or .env")
+    source.add_argument("--previous", action="store_true", help="bring back the values that were replaced")
     store.add_argument("--wait", action="store_true", help="also wait until the cluster has stopped watching it")
     _add_format(verb("ls", "list the secrets and who uses them, without their values", "ls"))
     remove = verb("rm", "remove secrets that nothing uses, after asking", "rm OLD_TOKEN")

@@ -77,6 +77,7 @@ class Progress(Messages):
                 ", ".join(progress.machines) if len(progress.machines) <= 5 else f"{len(progress.machines)} machines"
             )
             what = "removed" if change.action == REMOVE else f"up on {machines}" if machines else "stored"
+            what = "stays stopped" if change.service in self._plan.stopped_services else what
             self._done[change.service] = f"{what}  {time.monotonic() - self._begun:.1f}s"
         text = self._done.get(change.service) or progress.detail or "waiting"
         return f"  {self._name(change.service)}  {text}"

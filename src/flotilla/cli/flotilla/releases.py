@@ -11,6 +11,7 @@ from dataclasses import asdict
 from functools import partial
 
 from ...client.errors import CtlError, UsageError
+from ...client.service_names import short_name
 from ...client.session import err, out
 from ...common.machine_calls import InspectImages, PullImages
 from ...common.machine_requests import MachineRequest
@@ -76,6 +77,8 @@ def describe_outcome(name: str, outcome: Outcome) -> str:
         return f"{name} is up to date{f' at release {current.number}' if current else ''}."
     if status.state == ROLLED_BACK:
         return f"Release {status.number} of {name} is cancelled and rolled back{status.migrations_note}."
+    if stopped := [short_name(name, one) for one in outcome.plan.stopped_services]:
+        return f"Release {status.number} of {name} is deployed. Stopped until 'flotilla start': {', '.join(stopped)}."
     if status.state == MONITORING:
         return (
             f"Release {status.number} of {name} is up. The cluster watches it for {status.monitor} s"

@@ -67,8 +67,10 @@ def _read_change(context: Context) -> SecretChange:
     if not all(SECRET_NAME.fullmatch(name) for name, _equals, _value in pairs):
         raise UsageError('give NAME or NAME=VALUE; a name has letters, digits, "_", "." and "-", and no digit first')
     values, bare = {name: value for name, equals, value in pairs if equals}, [one[0] for one in pairs if not one[1]]
-    if values and (given.generate or given.from_env):
-        raise UsageError("with --generate and --from-env give names alone")
+    if values and (given.generate or given.from_env or given.previous):
+        raise UsageError("with --generate, --from-env and --previous give names alone")
+    if given.previous:
+        return SecretChange(revert=tuple(bare))
     if given.generate:
         _check_generated(context, bare)
         return SecretChange(generate=tuple(bare))
@@ -92,7 +94,7 @@ def set_command(context: Context) -> int:
     after, outcome = operations.change_secrets(
         context.cluster, context.name, change, options, Progress(context.name, options)
     )
-    for one in (one for one in after.secrets if one.name in (*change.values, *change.generate)):
+    for one in (one for one in after.secrets if one.name in change.set_names):
         done = "is set" if one.name in after.changed else "keeps its value"
         out(f"{one.name} of {context.name} {done}{'' if one.users else '; the next flotilla up uses it'}.")
     if outcome:

@@ -61,4 +61,5 @@ class Overviews:
         call = ReadFigures(tuple(services), with_day="day" in request.query)
         found = await gather_figures(self._registry.open_stream, machines, call)
         named = {short_name(name, one): found.services.get(one, ServiceFigures()) for one in services}
-        return record_answer(replace(found, services=named))
+        absent = (f"the figures of {one} are missing: it is not present" for one in state.missing)
+        return record_answer(replace(found, services=named, silent=(*found.silent, *absent)))

@@ -23,7 +23,7 @@ from ...common.machine_requests import MachineRequest
 from ...common.releases import ClusterState, Release
 from ...common.unit.name import quote
 from ...plan.errors import PlanError
-from ...plan.secrets import Secrets, apply_change
+from ...plan.secrets import Secrets, apply_change, keep_previous
 from ...spec import secret_uses
 from ...spec.deployment import Deployment
 from ..releases.secrets import SecretStore, to_stored
@@ -105,7 +105,7 @@ class SecretHandlers:
         of_backup = state.release.secrets.get(secret_uses.BACKUP, {})
         if not change.dry_run and any(known.values.get(name) != after.values.get(name) for name in of_backup):
             await self._check_repository(state, after)
-        return after
+        return keep_previous(known, after, state.release)
 
     async def _check_repository(self, state: ClusterState, after: Secrets) -> None:
         """Raise PlanError unless new values open the backups, to which the old ones may be the only key."""

@@ -23,7 +23,7 @@ from .observe import with_names
 _STATES = {UP: "running", STARTING: "starting", LOOPING: "restarting", FAILED: "failed", REFUSED: "failed"}
 
 
-def _judge(unit: StoredUnit, replica: Replica) -> str:
+def _judge(image: Image, unit: StoredUnit, replica: Replica) -> str:
     is_due = not unit.up and len(unit.replicas) <= 1  # a global unit is not up while any of its replicas is not
     ended = "stopped" if unit.state != "launched" else "waiting" if is_due else "completed"
     if not replica.machine:
@@ -32,7 +32,9 @@ def _judge(unit: StoredUnit, replica: Replica) -> str:
         return "exited" if replica.sub == "exited" else "stopping"
     if replica.outdated and replica.active in ("active", "reloading"):
         return "outdated"  # it does not run the image beside which it is listed
-    if replica.last_error:  # a back-off is part of the next start
+    # a back-off is part of the next start
+    has_crashed = replica.active == "activating" and image.states[replica.machine, unit.name].crashes
+    if replica.last_error or (has_crashed and not replica.error):
         return _STATES[LOOPING]
     return _STATES.get(standing(replica.active, replica.sub, replica.error), ended)
 
@@ -62,7 +64,7 @@ def list_replicas(image: Image, units: Sequence[StoredUnit]) -> Iterator[Replica
                 name_replica(unit.application, unit.name),
                 short_name(unit.application, unit.service),
                 unit.name,
-                _judge(unit, replica),
+                _judge(image, unit, replica),
                 replica.machine and image.host_name(replica.machine),
                 unit.claims.image,
                 with_replica_names(with_names(image, reason), unit.application, names),

@@ -229,7 +229,7 @@ class Phase:
                         one.name for one in release.units if one.service == service and one.name in release.replaced
                     )
                     machine = next((at for at, name in self._engine.image.states if name == unit), "")
-                    return Failure(f"{text} ({before})", unit, machine)
+                    return Failure(f"{text} ({before})", unit, machine, is_running=True)
 
     async def _watch_replicas(self, release: Release, answers: asyncio.Task[Failure]) -> None:
         """Watch the changed replicas until none has failed for ``release.monitor`` seconds."""
@@ -334,6 +334,8 @@ class Phase:
                 async for answer in self._execute(failure.machine, request):
                     text += answer.text
         lines = ["".join(filter(str.isprintable, line[:LOG_LINE_MAX])) for line in self._mask.apply(text).splitlines()]
+        if failure.is_running and all(failure.unit in line for line in lines):
+            return ()  # systemd's lines say nothing about its answers
         return tuple(program_lines(failure.unit, [line for line in lines if line.strip()])[-JOURNAL_LINES:])
 
     # units

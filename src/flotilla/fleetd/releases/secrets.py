@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 
 from ... import etcd as e
 from ...client.secrets import SecretInfo
@@ -41,8 +42,9 @@ class SecretStore:
         return codec.decode(Secrets, json.loads(self._files.cipher.open(name, kv.value).content)), kv.mod
 
     async def read_mask(self, application: str) -> Mask:
-        """Return what hides an application's present secrets."""
-        return Mask((await self.read(application))[0].values)
+        """Return what hides the present and the previous values of an application's secrets."""
+        known = (await self.read(application))[0]
+        return Mask((name, one.value) for name, one in (*known.previous.items(), *known.secrets.items()))
 
     async def write(self, application: str, secrets: Secrets, revision: int) -> bool:
         """Store them unless their file has changed since a revision; returns whether they are stored."""
@@ -57,7 +59,9 @@ class SecretStore:
         theirs, wanted = (await self.read(source))[0].secrets, set(names)
         while True:
             own, revision = await self.read(clone)
-            both = Secrets({**{name: one for name, one in theirs.items() if name in wanted}, **own.secrets})
+            both = replace(
+                own, secrets={**{name: one for name, one in theirs.items() if name in wanted}, **own.secrets}
+            )
             if dry_run or both == own or await self.write(clone, both, revision):
                 return both
 
