@@ -28,6 +28,7 @@ def describe(server: Server, certificate: str, key: str) -> dict[str, str]:
         "image": "flotilla/busybox:1",
         "command": ["sh", "-ec", SERVE],
         "secrets": ["word"],
+        "environment": {"KEY": "${KEY}"},
         "stop_signal": "SIGKILL",
     }
     listen = [{"host": SITE, "target": 80, "tls": {"certificate": certificate, "key": key}}]
@@ -54,7 +55,10 @@ def test_one_playbook_brings_all_back_on_new_machines(tmp_path: Path) -> None:
     with restore(tmp_path) as lab, serve_backups(lab, tmp_path / "repositories") as server:
         project = Project(lab, tmp_path / "shop")
         project.write(describe(server, (tmp_path / "site.crt").read_text(), (tmp_path / "site.key").read_text()))
+        project.flotilla("secret", "set", "--generate", "KEY")
         project.up()
+        show_key = ("exec", "-T", "notes", "sh", "-c", "echo $KEY")
+        assert len(key := project.flotilla(*show_key).strip()) == 64
         (before,) = page(lab, tmp_path)
         notes = project.flotilla("exec", "-T", "notes", "cat", "/data/started")
         assert before.startswith("a secret\n1")
@@ -89,4 +93,5 @@ def test_one_playbook_brings_all_back_on_new_machines(tmp_path: Path) -> None:
         lab.on(lab.hosts[0], "flotilla volume rm --yes cache_data")
         lab.play("disaster_recovery.yml", **given, more=["--start-at-task=List the units"])
         assert project.flotilla("exec", "-T", "notes", "cat", "/data/started") == notes
+        assert project.flotilla(*show_key).strip() == key
         assert "up to date" in project.up()
