@@ -11,7 +11,8 @@ import json
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import replace
 
@@ -28,6 +29,7 @@ from flotilla.common.machine_requests import Image
 from flotilla.common.network import READY, UNHEALTHY, Endpoint, Link
 from flotilla.common.releases import ClusterMachine
 from flotilla.common.unit import actions
+from flotilla.fleetd.agent.failures import MOST_FAILURES
 from flotilla.fleetd.host.systemd import ActiveState
 from flotilla.fleetd.releases import rollout
 from flotilla.spec.deployment import Build
@@ -224,11 +226,8 @@ def test_a_global_service_may_take_its_time_on_each_machine(shop: Shop, monkeypa
         assert process.wait(SECONDS) == 0
 
 
-def test_ps_says_why_a_replica_fails_while_it_waits_for_its_next_try(
-    shop: Shop, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    shop.up(1)
-    unit = "shop-web@1.service"
+def play_states(shop: Shop, unit: str, monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
+    """Return a function that gives a running unit another state in its systemd."""
     (systemd,) = (machine.systemd for machine in shop.cluster.machines if unit in machine.systemd.active)
     state_of = systemd._state
 
@@ -236,6 +235,16 @@ def test_ps_says_why_a_replica_fails_while_it_waits_for_its_next_try(
         state, systemd.reasons[unit] = ActiveState("loaded", active, sub), reason
         monkeypatch.setattr(systemd, "_state", lambda name: state if name == unit else state_of(name))
         shop.cluster.call(lambda: systemd.on_state(unit, state))
+
+    return enter
+
+
+def test_ps_says_why_a_replica_fails_while_it_waits_for_its_next_try(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shop.up(1)
+    unit = "shop-web@1.service"
+    enter = play_states(shop, unit, monkeypatch)
 
     def await_row(*wanted: str) -> None:
         def read_row() -> tuple[str, str]:
@@ -549,3 +558,24 @@ def test_completion_offers_verbs_flags_and_services(shop: Shop) -> None:
     assert offered("-p", "shop", "logs", "w") == ["web", "worker"]
     assert offered("-p", "s") == ["shop"]
     subprocess.run(["bash", "-n"], input=shop.ok("completion", "bash"), text=True, check=True)
+
+
+def test_up_without_changes_watches_a_replica_that_keeps_failing(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    def crash_once_more() -> None:
+        wait("the release", SECONDS, lambda: shop.cluster.run(shop.cluster.store.application("shop")).release(2))
+        enter("active", "running")
+        wait("its watch", SECONDS, lambda: shop.cluster.watches.get("shop") == 2)
+        enter("activating", "auto-restart")
+
+    ours = {"web": {"constraints": {"machine_id": shop.cluster.machines[0].id}}}  # else it is tried elsewhere
+    file = {"name": "shop", "services": {"web": {"image": "web:1"}}, "x-flotilla": ours}
+    (shop.folder / "compose.yaml").write_text(json.dumps(file))
+    shop.ok("up", "--monitor=0")
+    enter = play_states(shop, WEB[0], monkeypatch)
+    for sub in ("auto-restart", "start") * MOST_FAILURES:
+        enter("activating", sub)
+    wait("its failures", SECONDS, lambda: shop.cluster.run(shop.cluster.api.states(unit=WEB[0]))[0].keeps_failing)
+    with ThreadPoolExecutor() as pool:
+        pool.submit(crash_once_more)
+        assert "Replica web-1 failed on machine" in shop.refused("up", "--wait", "--monitor=60")
+    assert shop.cluster.watches["shop"] == 2

@@ -117,7 +117,7 @@ class Release:
     :ivar volumes: names of the volumes that belong to the application alone
     :ivar timeout: seconds that may pass until the next replica is up
     :ivar monitor: seconds for which replicas must keep running once all are up
-    :ivar replaced: replicas that get a new version; one failure while monitoring rolls the release back
+    :ivar replaced: replicas that get a new version or kept failing; one failure while monitoring fails the release
     :ivar were_running: those of them for which an exit with 0 is a failure too, as their old version was running
     :ivar created: replicas that are new; they may fail a few times, as while their database starts
     :ivar unplaced: units that had no machine before; the release does not wait for them
@@ -307,6 +307,7 @@ class Replica:
     :ivar error: why fleetd cannot run it there
     :ivar outdated: whether it still has an earlier version of the unit
     :ivar last_error: why its last start has failed, while it is tried again
+    :ivar keeps_failing: whether it is down after several failures in a row
     """
 
     machine: str
@@ -315,6 +316,7 @@ class Replica:
     error: str = ""
     outdated: bool = False
     last_error: str = ""
+    keeps_failing: bool = False
 
     @property
     def has_ended(self) -> bool:

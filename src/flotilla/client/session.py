@@ -173,7 +173,9 @@ class Session:
         """As :meth:`find_machine`, where none is an error too."""
         machine = self.find_machine(text)
         if machine is None:
-            hint = "see fleetctl list-machines --fields=machine,host,ip"
+            hint = (
+                "see flotilla status" if self.is_of_flotilla else "see fleetctl list-machines --fields=machine,host,ip"
+            )
             raise CtlError(f"There is no machine {text}: {hint}")
         return machine
 

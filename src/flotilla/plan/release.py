@@ -301,6 +301,19 @@ def _choose_monitor(policy: Policy, changed: Iterable[Service]) -> int:
     return max((policy.monitor if one.monitor is None else one.monitor for one in changed), default=0)
 
 
+def _with_watch(plan: ReleasePlan, services: Sequence[Service], state: ClusterState, policy: Policy) -> ReleasePlan:
+    """Return a plan that watches what it changes, or else the replicas that keep failing, which are up for moments.
+
+    Beside changes those are not watched: they must not have the release of another service rolled back.
+    """
+    watched, replaced = {change.service for change in plan.changes}, plan.release.replaced
+    if not watched:
+        failing = [unit for unit in state.own_units if any(one.keeps_failing for one in unit.replicas)]
+        watched, replaced = {unit.service for unit in failing}, tuple(unit.name for unit in failing)
+    monitor = _choose_monitor(policy, [one for one in services if one.name in watched])
+    return replace(plan, release=replace(plan.release, monitor=monitor, replaced=replaced))
+
+
 def _choose_timeout(asked: int, services: Sequence[Service]) -> int:
     """Return the seconds in which a replica has to come up: more than asked if a service's start or drain needs it."""
     slow = (one for one in services if one.start_timeout or (one.health and one.health.start_period))
@@ -358,8 +371,7 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
     )
     base = _with_staying(base, known.staying, state) if staying else base
     plan = plan_units(base, state, policy.rollback)
-    changed = {change.service for change in plan.changes}
-    monitor = _choose_monitor(policy, [one for one in services if one.name in changed])
+    plan = _with_watch(plan, services, state, policy)
     unresolved, warnings = network.unresolved_backends(deployment, state)
     unreachable, unknown = network.unreachable_uses(deployment, state)
     warnings += [*unknown, *network.out_of_sight(resolved, state), *network.limits(resolved, state)]
@@ -370,7 +382,7 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
     without_backup, of_backup = backups.judge(resolved, before or Deployment(""))
     return replace(
         plan,
-        release=_with_certificates(replace(plan.release, monitor=monitor), deployment, state),
+        release=_with_certificates(plan.release, deployment, state),
         errors=(
             *find_metadata_errors(deployment.services),
             *volumes.errors,

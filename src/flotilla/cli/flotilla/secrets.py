@@ -134,4 +134,7 @@ def export_command(context: Context) -> int:
     if sys.stdin.isatty() and passphrase != _read_hidden("Once more"):
         raise CtlError("The two passphrases differ.")
     sys.stdout.write(context.cluster.export_secrets(context.name, passphrase))
+    if names := [one.name for one in context.cluster.list_secrets(context.name) if one.is_outdated]:
+        hint = "deploy, or use 'flotilla secret set --previous', and export again"
+        err(f"warning: services run with another value of {', '.join(names)} than the exported one: {hint}")
     return 0

@@ -97,7 +97,7 @@ _APPLICATION = _record(
         "name state application service up unplaced last_machine",
         claims=_record("container image"),
         reason=_hide,
-        replicas=_record("machine active sub outdated", error=_hide, last_error=_hide),
+        replicas=_record("machine active sub outdated keeps_failing", error=_hide, last_error=_hide),
     ),
     machines=_record("id name address draining subnet faults", metadata=_each(_show)),
     volumes=_VOLUME,

@@ -129,7 +129,10 @@ def with_names(image: Image, text: str) -> str:
 
 
 def _replica(state: UnitState, wanted_hash: str) -> Replica:
-    return Replica(state.machine, state.active, state.sub, state.error, state.hash != wanted_hash, state.last_error)
+    is_outdated = state.hash != wanted_hash
+    return Replica(
+        state.machine, state.active, state.sub, state.error, is_outdated, state.last_error, state.keeps_failing
+    )
 
 
 def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUnit, ...]:
