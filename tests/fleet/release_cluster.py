@@ -187,6 +187,9 @@ class ReleaseCluster:
 
     async def stop(self) -> None:
         await self._runner.cleanup()
+        # Streams end with their clients. One that is cancelled while it does would leave its process unreaped.
+        if streams := {task for one in self._peers for task in one._tasks}:
+            await asyncio.wait(streams, timeout=5)
         for machine in (*self.machines, self._api):
             await machine.crash()
         others = asyncio.all_tasks() - {asyncio.current_task()}

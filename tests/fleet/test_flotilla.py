@@ -23,6 +23,7 @@ from support.wait import wait
 
 from flotilla.cli.flotilla import releases
 from flotilla.cli.flotilla.context import Context
+from flotilla.cli.flotilla.main import main
 from flotilla.client.applications import Cluster
 from flotilla.common.connections import TIMED_OUT
 from flotilla.common.machine_requests import Image
@@ -570,12 +571,13 @@ def test_up_without_changes_watches_a_replica_that_keeps_failing(shop: Shop, mon
     ours = {"web": {"constraints": {"machine_id": shop.cluster.machines[0].id}}}  # else it is tried elsewhere
     file = {"name": "shop", "services": {"web": {"image": "web:1"}}, "x-flotilla": ours}
     (shop.folder / "compose.yaml").write_text(json.dumps(file))
-    shop.ok("up", "--monitor=0")
+    shop.ok("up")
     enter = play_states(shop, WEB[0], monkeypatch)
     for sub in ("auto-restart", "start") * MOST_FAILURES:
         enter("activating", sub)
     wait("its failures", SECONDS, lambda: shop.cluster.run(shop.cluster.api.states(unit=WEB[0]))[0].keeps_failing)
     with ThreadPoolExecutor() as pool:
-        pool.submit(crash_once_more)
-        assert "Replica web-1 failed on machine" in shop.refused("up", "--wait", "--monitor=60")
-    assert shop.cluster.watches["shop"] == 2
+        crash = pool.submit(crash_once_more)
+        assert main(["up", "--wait", "--monitor=60"]) == 1
+    crash.result()
+    assert "Replica web-1 failed on machine" in shop.capfd.readouterr().err

@@ -24,6 +24,7 @@ from shop import Shop
 from support.wait import wait
 
 from flotilla.client import stream_calls as calls
+from flotilla.fleetd.api import streams
 from flotilla.fleetd.streams import journal
 from flotilla.fleetd.streams.link import Link, MachineCall, answer
 
@@ -185,3 +186,13 @@ def test_a_search_that_does_not_end_is_ended(shop: Shop, monkeypatch: pytest.Mon
     monkeypatch.setattr(journal, "GREP_SECONDS", 1)
     shop.cluster.silent = "bc"
     assert "simplify --grep" in shop.refused("logs", "--grep=a")
+
+
+@pytest.mark.parametrize(("pause", "count"), [(0, 10_000), (0.3, 1)], ids=["long", "slow"])
+def test_a_log_that_comes_in_pieces_is_whole(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch, pause: float, count: int
+) -> None:
+    shop.up(1)
+    monkeypatch.setattr(streams, "HEARTBEAT", 0.1)
+    write_journalctl(shop, monkeypatch, f"sleep {pause}; for i in $(seq {count}); do echo '{ENTRY}'; done")
+    assert shop.ok("logs", "--tail=all").count("web-7  | it says why\n") == 3 * count

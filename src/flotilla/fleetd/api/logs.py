@@ -29,7 +29,7 @@ from ..streams.logs import Gatherer, Part
 from .answers import ApiError
 from .applications import Applications, read_name, read_number, translate_errors
 from .registry import Registry
-from .streams import EventHub, stream_lines
+from .streams import EventHub, send_lines, stream_lines
 
 #: Characters of a pattern.
 GREP_MAX = 1000
@@ -114,7 +114,8 @@ class Logs:
         with translate_errors():
             encoder = _Encoder(secrets, name, await secrets.read_mask(name))
         with closing(Gatherer(make_call, self._registry.open_stream)) as gatherer:
-            return await stream_lines(request, self._gather(gatherer, encoder, machines, state.missing, query))
+            send = stream_lines if query.follow else send_lines
+            return await send(request, self._gather(gatherer, encoder, machines, state.missing, query))
 
     async def _gather(
         self,

@@ -31,6 +31,7 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 HEARTBEAT = 15.0  # seconds between two lines on a stream
+PIECE_MAX = 64 * 1024  # bytes beyond which lines are not held back for one answer
 WRITE_TIMEOUT = 30.0  # seconds a stream waits for a client to take what it is sent
 EVENTS_BEHIND = 10_000  # events a client may be behind before its stream is ended
 
@@ -252,6 +253,26 @@ async def stream_text(request: web.Request, answers: AsyncIterator[Answer], text
 async def stream_lines(request: web.Request, lines: AsyncGenerator[bytes, None]) -> web.StreamResponse:
     """Send lines of JSON until there are no more or the client is gone, and an empty one when it is quiet."""
     return await _pass_on(request, _stream(), lines, b"\n")
+
+
+async def send_lines(request: web.Request, lines: AsyncGenerator[bytes, None]) -> web.StreamResponse:
+    """Answer as :func:`stream_lines` does, but in one piece if there are few lines and they end soon.
+
+    In an ssh tunnel a second piece waits until the first is acknowledged, which takes up to 40 ms.
+    """
+    async with aclosing(lines), aclosing(_while_connected(lines, b"\n")) as parts:
+        head = b""
+        async for part in parts:
+            head += part
+            if part == b"\n" or len(head) > PIECE_MAX:
+                return await _pass_on(request, _stream(), _prepend(head, parts), None)
+        return web.Response(body=head, headers=_stream().headers)
+
+
+async def _prepend(head: bytes, parts: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+    yield head
+    async for part in parts:
+        yield part
 
 
 async def _pass_on(
