@@ -6,13 +6,12 @@
 from __future__ import annotations
 
 import typing as t
+from dataclasses import replace
+from functools import partial
 
 from ..plugin_utils._application import ApplicationAction, Values
 
 # isort: split
-from dataclasses import replace
-from functools import partial
-
 from ...src.flotilla.client.applications import Cluster
 from ...src.flotilla.client.service_names import choose_services, name_replica
 from ...src.flotilla.deploy.apply import Options

@@ -480,17 +480,17 @@ def observe(
     after = {
         key: one._replace(last=moment) if one.notice.machine in silent else one
         for key, one in seen.items()
-        # those of jobs come from records, which do not come and go
-        if (moment - one.last < OVER and one.notice.kind != "job") or one.notice.machine in silent
+        if moment - one.last < OVER or one.notice.machine in silent
     }
     for problem in problems:
-        known = after.get(problem.key) or (seen.get(problem.key) if problem.kind == "job" else None)
+        known = after.get(problem.key)
         first, since = (known.first, known.notice.since) if known else (moment, int(time))
         # Of what was told already nobody waits for more: it has no time to last.
         lasts = min(problem.lasts, known.notice.lasts) if known else problem.lasts
         notice = replace(problem, text=_line(problem.text), since=since, lasts=lasts)
         after[problem.key] = Seen(notice, first, moment)
-    return after
+    # those of jobs come from records, which do not come and go
+    return {key: one for key, one in after.items() if one.notice.kind != "job" or one.last == moment}
 
 
 def due(seen: Mapping[str, Seen], present: Iterable[str] = ()) -> tuple[Notice, ...]:

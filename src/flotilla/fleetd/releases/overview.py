@@ -42,12 +42,12 @@ def _judge(image: Image, unit: StoredUnit, replica: Replica) -> str:
 def _describe_job(view: ReplicaView, image: Image, machine: str) -> ReplicaView:
     record, timer = find_record(image, image.units[view.unit], machine), image.units[name_timer(view.unit)]
     is_on = is_scheduled(image, view.unit)
-    is_known = is_on and bool(machine) and record.timer == timer.revision
-    waits = "scheduled" if is_known and record.due else "waiting"
+    is_never_due = is_on and record.timer == timer.revision and not record.due
+    waits = "scheduled" if machine and not is_never_due else "waiting"
     return replace(
         view,
         state="running" if record.is_running else waits if is_on else "stopped",
-        reason=view.reason or "its schedule has no next time" * (is_known and not record.due),
+        reason=view.reason or "its schedule has no next time" * is_never_due,
         schedule=next((one.value for one in timer.options if one.name == "OnCalendar"), ""),
         last_run=record.last and replace(record.last, machine=image.host_name(record.last.machine)),
         next_run=record.due if is_on and record.timer == timer.revision else 0,
