@@ -303,7 +303,7 @@ def test_a_restore_fails_with_a_migration_that_it_repeats(saved: Shop) -> None:
     write(saved, 2)
     saved.ok("up")
     saved.cluster.fail("migrate:2")
-    assert f"{MIGRATE} failed" in saved.refused("restore", "--yes")
+    assert "Replica migrate failed" in saved.refused("restore", "--yes")
 
 
 def test_up_runs_a_migration_that_the_data_lack(saved: Shop, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -133,7 +133,7 @@ def _list_logged(service: Service) -> dict[str, object]:
     }
     # such a text is in a variable, and has left that one's name: see compose/secret_arguments.py
     moved = {f"@{name}@": value for name, value in service.secret_environment.items()}
-    return {place: [moved.get(one) for one in texts] for place, texts in places.items()}
+    return {place: [moved.get(str(one)) for one in texts] for place, texts in places.items()}
 
 
 def find_misplaced(deployment: Deployment) -> list[str]:

@@ -446,6 +446,6 @@ def parse(words: Sequence[str]) -> argparse.Namespace:
     """Return what a command line says. Raises UsageError."""
     # To add all verbs takes a fifth of a short command's time, and only help and errors list them.
     if "-h" not in words and "--help" not in words:
-        with suppress(UsageError):
+        with suppress(UsageError):  # it is raised again below
             return parser(only=words).parse_args(words)
     return parser().parse_args(words)
