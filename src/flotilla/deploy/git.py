@@ -14,7 +14,6 @@ import json
 import os
 import re
 import shutil
-import site
 import socket
 import subprocess
 import time
@@ -24,13 +23,11 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any
 
-from ..client.applications import Cluster
 from ..client.errors import CtlError, UsageError, VersionError
 from ..client.session import Session, tell
 from ..common import protocol
 from ..common.layout import installed
 from ..common.sd_notify import notify
-from .errors import ReleaseFailedError
 
 #: In place of a playbook: the job deploys compose files or a folder of Quadlets itself.
 COMPOSE, QUADLETS = "flotilla.cluster.compose", "flotilla.cluster.quadlets"
@@ -294,17 +291,10 @@ class Deployer:
         variables = json.loads((Path(os.environ["RUNTIME_DIRECTORY"]) / "variables.json").read_text())
         if self._playbook == QUADLETS:
             return self._start_quadlets(variables)
-        site.main()  # fleetctl starts without the distribution's libraries, and compose files need PyYAML
-        from .git_compose import deploy_compose
+        from .git_sandbox import deploy_commit
 
-        try:
-            deploy_compose(Cluster(self._session), variables, self._repository.folder, commit)
-        except VersionError:
-            raise  # not the commit's fault: it stays due
-        except CtlError as error:
-            tell(str(error))
-            return sentence(error.summary if isinstance(error, ReleaseFailedError) else str(error))
-        return ""
+        # VersionError and ForbiddenError are not the commit's fault: it stays due
+        return sentence(deploy_commit(self._session, variables, self._repository.folder, commit))
 
     @property
     def _needs_ansible(self) -> bool:

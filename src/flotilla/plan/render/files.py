@@ -117,6 +117,23 @@ def build_backup_file(application: str, backup: BackupSettings) -> ClusterFile:
     return ClusterFile(name_backup_file(application), json.dumps(content, sort_keys=True), "0400")
 
 
+def read_backup_file(application: str, text: str) -> BackupSettings:
+    """Return the repository and the variables in the content of :func:`build_backup_file`.
+
+    Raises KeyError, TypeError and ValueError for any other text.
+    """
+    content = json.loads(text)
+    variables, location = dict(content["environment"]), str(content["location"])
+    settings = BackupSettings(
+        target=location.removesuffix(f"/{application}"),
+        password=variables.pop("RESTIC_PASSWORD"),
+        environment=variables,
+    )
+    if json.loads(build_backup_file(application, settings).content) != content:
+        raise ValueError(f"these are no backup settings of {application}")
+    return settings
+
+
 def proxy_files(application: str, proxy: Proxy) -> dict[str, ClusterFile]:
     """Return the files with the secrets of a proxy's units, by what they are for."""
     contents: dict[str, Mapping[str, object]] = {}
