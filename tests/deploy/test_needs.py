@@ -12,16 +12,18 @@ from typing import Any, get_args
 
 import pytest
 
-from flotilla.client.access import AccessList, Key
+from flotilla.client.access import AccessList, Key, Limits
+from flotilla.client.secrets import make_placeholder
 from flotilla.common.codec import annotations_of
 from flotilla.common.network import ApplicationNetwork, NetworkService, derive_lease_tag, names_for
-from flotilla.common.releases import Application, ClusterState, Release, StoredUnit
+from flotilla.common.releases import Application, Clone, ClusterState, Release, StoredUnit
 from flotilla.common.volumes import Volume
 from flotilla.plan import ownership
 from flotilla.plan.access import authorization, grants, needs
+from flotilla.plan.access.limits import share_limits
 from flotilla.plan.access.names import Names
 from flotilla.plan.errors import DeniedError
-from flotilla.spec import keys
+from flotilla.spec import keys, secret_uses
 from flotilla.spec.container import ContainerConfig, Mount
 from flotilla.spec.deployment import Deployment
 from flotilla.spec.project_files import ProjectFiles
@@ -143,6 +145,10 @@ def mount(**fields: Any) -> dict[str, Any]:
         ({"name": "shop-eu-db"}, "name=shop-eu-db"),
         ({"image": "a1b2"}, "image=a1b2"),
         ({"image": "old-web:flotilla-0"}, "image=old-web:flotilla-0"),
+        ({"image": "containers-storage:a1b"}, "image=containers-storage:a1b"),
+        ({"image": "old-web@a:b"}, "image=old-web@a:b"),
+        ({"image": f"web@sha256:{'a' * 64}", "volumes": ["shop_a:/node_modules/@a/100%%"]}, ""),
+        (mount(source="", target="/@FLOT%iILLA_ARGUMENT_1@"), "path"),
         ({"cloud_metadata": True}, "cloud_metadata"),
         ({"ports": ["22:22", "53:53/udp", "80/tcp"]}, "port=22 port=53/udp port=0"),
         ({"environment_files": ["/etc/a"]}, "path=/etc/a:ro"),
@@ -233,6 +239,27 @@ def test_a_wildcard_that_an_application_has_is_no_grant_of_other_hosts() -> None
     release = Release(description=describe(proxy={"listen": [{**SITE, "host": "*.a.example"}]}).to_json())
     held = authorization.list_held(replace(STATE, release=release), AccessList())
     assert [grants.is_granted(f"host={one}.a.example", held) for one in "*b"] == [True, False]
+
+
+def test_the_clone_of_an_administrator_is_closed_without_the_grant() -> None:
+    state = replace(STATE, application=Application("shop", clone=Clone("bank")))
+    with pytest.raises(DeniedError, match="clone=bank"):
+        authorization.list_held(state, AccessList())
+    assert authorization.list_held(state, AccessList(grants={"sh*": ("clone=bank",)}))
+
+
+def test_a_secret_cannot_change_the_host_of_backups() -> None:
+    target = f"rest:https://me:{make_placeholder('A')}@b.example"
+    filled = secret_uses.fill(
+        describe(backup=BackupSettings(target=target, password="a")), {"A": make_placeholder("B"), "B": "a@c.example/"}
+    )
+    assert filled.backup is not None
+    assert "c.example" not in filled.backup.target
+
+
+def test_a_limit_that_an_engine_rounds_to_none_counts_as_none() -> None:
+    limited = share_limits(describe({"compose_config": ContainerConfig(cpus=1e-12)}), {"shop": Limits(cpus=1)}, STATE)
+    assert limited.services[0].config.cpus == 1
 
 
 def test_only_an_administrator_takes_over_from_docker_compose() -> None:

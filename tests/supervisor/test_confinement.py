@@ -48,3 +48,8 @@ def test_nor_by_a_secret_in_its_path(tmp_path: Path) -> None:
 def test_no_label_of_its_identity(tmp_path: Path) -> None:
     labels = {**dict.fromkeys(OWN_LABELS, "other"), "a": "b"}
     assert resolve_stored(tmp_path, config=ContainerConfig(labels=labels)).config.labels == {"a": "b"}
+
+
+def test_no_path_of_the_machine_as_a_volume_without_a_name(tmp_path: Path) -> None:
+    with pytest.raises(OSError, match="volume without a name"):
+        resolve_stored(tmp_path, config=ContainerConfig(volumes=[Mount("", "/a:/b")]))

@@ -209,9 +209,9 @@ class Cluster:
         """Note that a person has been told of a release's failure, which ends its notice."""
         self._send(Request("PATCH", f"/applications/{application}/releases/{number}", {"seen": True}))
 
-    def cancel(self, application: str, number: int) -> Application:
+    def cancel(self, application: str, number: int, author: str) -> Application:
         """Have the cluster roll back a release that it is deploying or monitoring."""
-        request = Request("PATCH", f"/applications/{application}/releases/{number}", {"cancel": True})
+        request = Request("PATCH", f"/applications/{application}/releases/{number}", {"cancel": author})
         return _decoded(Application, self._send(request)[0])
 
     def set_states(self, units: Sequence[str], state: str) -> None:

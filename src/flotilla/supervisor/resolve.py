@@ -77,6 +77,8 @@ def resolve_texts(spec: ReplicaSpec, unit: str, machine: str) -> ReplicaSpec:
     labels = {key: value for key, value in config.labels.items() if key not in OWN_LABELS}
     config = replace(config, environment={**plain, **config.environment}, hostname=hostname, labels=labels)
     _check_files(spec := replace(spec, config=config))  # a secret may have changed a path
+    if any(":" in one.target for one in config.mounts if not one.source):  # podman would take it for SOURCE:TARGET
+        raise OSError('the path of a volume without a name, or of a tmpfs, has a ":": choose another')
     return replace(spec, file_groups=())
 
 

@@ -259,8 +259,8 @@ class Applications:
         """Note that a failure was ``seen``, or ``cancel`` a release that is active."""
         name, number = read_name(request), read_number(request.match_info["number"], "the release")
         body = await json_body(request)
-        if not isinstance(body, dict) or not (body.get("seen") is True or body.get("cancel") is True):
-            raise ApiError(400, 'give {"seen": true}, or {"cancel": true}')
+        if not isinstance(body, dict) or not (body.get("seen") is True or isinstance(body.get("cancel"), str)):
+            raise ApiError(400, 'give {"seen": true}, or {"cancel": AUTHOR}')
         entry = CONNECTION.get().entry
         entry.action, entry.detail, entry.is_change = "rollback", f"release {number} is cancelled", "cancel" in body
         while True:
@@ -272,7 +272,9 @@ class Applications:
             elif status == application.active and status.state in (DEPLOYING, MONITORING):
                 release = await self.store.release(name, number)
                 state = ROLLING_BACK if release and release.can_be_undone else FAILED
-                status = replace(status, state=state, message=f"{get_client().name} has cancelled it", seen=True)
+                status = replace(
+                    status, state=state, message=f"{get_client().sign(body['cancel'])} has cancelled it", seen=True
+                )
             if stored := await self.store.write(history.with_status(application, status)):
                 return record_answer(stored)
 

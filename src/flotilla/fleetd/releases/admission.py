@@ -18,11 +18,11 @@ from typing import NamedTuple
 
 from ...client.access import AccessList
 from ...common import protocol
-from ...common.image_names import find_builder, format_kept_name, is_kept_name
-from ...common.machine_calls import InspectImages
+from ...common.image_names import find_builder, format_kept_name, is_kept_name, kept_name
+from ...common.machine_calls import InspectImages, ListResources
 from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.protection import RestorePlan
-from ...common.releases import ACTIVE, DEPLOYED, FAILED, Application, ClusterState, ReleaseStatus
+from ...common.releases import ACTIVE, DEPLOYED, FAILED, Application, ClusterState, ImagePin, ReleaseStatus
 from ...plan import backups, clones, partial, planner, rollback, secrets
 from ...plan.access.authorization import Permit, require_grants
 from ...plan.access.needs import Need
@@ -196,8 +196,10 @@ class Admission:
 
     async def _require_own_builds(self, deploy: Deploy, state: ClusterState, held: Sequence[str]) -> None:
         """Raise DeniedError for an image that another application has built, unless this one has built the same."""
-        name, had = state.application.name, {one.pinned for one in state.release.images}
-        if not (new := [one for one in deploy.images if is_kept_name(one.pinned) and one.pinned not in had]):
+        name, had = state.application.name, {kept_name(one.pinned) for one in state.release.images}
+        pins = (*deploy.images, *(ImagePin(one.image, one.image) for one in deploy.deployment.services))
+        kept = (replace(one, pinned=kept_name(one.pinned)) for one in pins)  # by which a machine finds a digest too
+        if not (new := [one for one in kept if is_kept_name(one.pinned) and one.pinned not in had]):
             return
         built = (one for release in await self._store.releases() for one in release.images if one.built_from)
         theirs = {one.pinned.rpartition(":")[2] for one in built if find_builder(one.built_from) != name}
@@ -228,7 +230,10 @@ class Admission:
         plan = await asyncio.to_thread(planner.plan_request, request, known)
         if request.roll_back or request.scale:
             await asyncio.to_thread(permit.check_release, plan.release)
-        if question := planner.choose_preflight(request, plan, known.state):
+        question = planner.choose_preflight(request, plan, known.state)
+        if request.deploy and permit.held is not None and {*plan.release.volumes} - {*known.state.release.volumes}:
+            question = question or MachineRequest.of(ListResources())
+        if question:
             reports = await self._ask(known.state.application.name, request, question)
             assert request.deploy is not None
             await asyncio.to_thread(permit.check_volumes, request.deploy.deployment, reports)

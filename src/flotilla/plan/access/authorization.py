@@ -59,6 +59,7 @@ def list_held(state: ClusterState, access: AccessList) -> list[str]:
     """
     name, current = state.application.name, Deployment.from_json(state.release.description)
     grants, needs = access.list_grants(name), list_needs(current, Names(state)) if current else []
+    needs += [Need(f"clone={one.source}", "it is a clone, and") for one in [state.application.clone] if one]
     # a name that became another's later gives nothing that the application has not had
     needs = [one for one in needs if not one.grant.startswith("name=")]
     if beyond := [one for one in needs if not one.grant.startswith(_KEPT) and not is_granted(one.grant, grants)]:

@@ -14,14 +14,14 @@ from ..errors import DeniedError
 from .names import PLAIN
 from .needs import Need, is_private_image
 
-_FREE_OPTIONS = (
-    *("--add-host", "--label", "--no-cache", "--no-cache-filter", "--platform", "--pull", "--shm-size", "--target"),
-    "--ulimit",
+_FREE_OPTION = re.compile(
+    r"--(no-cache|pull)|--(add-host|label|no-cache-filter|platform|shm-size|target|ulimit)=.*", re.DOTALL
 )
 _REFERENCE = re.compile(r"[\w][\w.:/@-]*")
 _FRONTEND = re.compile(r"(docker\.io/)?docker/dockerfile(:[0-9.]+|:latest)?(@sha256:[0-9a-f]{64})?")
 _VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)(?::?-([\w.:/@-]*))?\})")
 _FLAGS = re.compile(r"(?:\s*--\S+)*")
+_INSTRUCTION_MAX = 50_000
 
 
 def _judge_image(name: str, place: str) -> Iterator[Need]:
@@ -38,7 +38,7 @@ def _judge_option(option: str) -> Iterator[Need]:
         yield from [Need("build.syntax", f"build: args.{value.partition('=')[0]}")] * is_of_builder
     elif name == "--build-context" and (match := re.fullmatch(r"[^=]+=docker-image://(.*)", value)):
         yield from _judge_image(match[1], "build: additional_contexts")
-    elif name not in _FREE_OPTIONS:
+    elif not _FREE_OPTION.fullmatch(option):
         raise DeniedError(f"Nothing was changed. Only an administrator may build with {option[:80]}: remove that")
 
 
@@ -55,59 +55,76 @@ def list_build_needs(call: BuildImage, application: str) -> Iterator[Need]:
 
 
 def _list_instructions(text: str) -> Iterator[tuple[str, str]]:
-    """Yield the first word in capitals and the rest of each line that may be an instruction.
+    """Yield the first word in capitals and the rest of each line that may be an instruction. Raises DeniedError.
 
     A line that ends with a backslash counts with the next one and alone, as it does not go on in a here-document.
     """
     lines = [line for line in re.split(r"\r?\n", text) if line.strip() and not line.lstrip().startswith("#")]
     rest = ""
     for line in reversed(lines):
-        begun = re.sub(r"\\[ \t]*$", "", line)
-        rest = (begun + rest if begun != line else line)[:10_000]
+        is_continued = line.rstrip(" \t").endswith("\\")
+        rest = line.rstrip(" \t")[:-1] + rest if is_continued else line
+        if len(rest) > _INSTRUCTION_MAX:
+            raise DeniedError(f"the Dockerfile has an instruction of more than {_INSTRUCTION_MAX} characters: split it")
         word, arguments = [*re.sub(r"(?i)^\s*ONBUILD\s", "", rest).split(None, 1), "", ""][:2]
         yield word.upper(), arguments
 
 
-def _list_defaults(instructions: Sequence[tuple[str, str]]) -> dict[str, list[str]]:
-    defaults: dict[str, list[str]] = {}
-    for pair in (pair for word, rest in instructions if word in ("ARG", "ENV") for pair in rest.split()):
-        name, equals, value = pair.partition("=")
-        defaults.setdefault(name, []).extend([value.strip("\"'")] * bool(equals))
-    return defaults
+def _list_values(instructions: Sequence[tuple[str, str]], options: Sequence[str]) -> dict[str, list[str]]:
+    """Map each build argument to all values that it may have."""
+    pairs = [pair for word, rest in instructions if word == "ARG" for pair in rest.split()]
+    pairs += [one.removeprefix("--build-arg=") for one in options if one.startswith("--build-arg=")]
+    values: dict[str, list[str]] = {}
+    for name, equals, value in (pair.partition("=") for pair in pairs):
+        values.setdefault(name, []).extend([value.strip("\"'")] * bool(equals))
+    return values
 
 
 def _expand(text: str, values: Mapping[str, Sequence[str]], depth: int = 4) -> Iterator[str]:
     """Yield each text that this one may become. What cannot be told keeps its dollar sign."""
-    if not (match := _VARIABLE.search(text)) or not depth:
+    match = _VARIABLE.search(text)
+    if not match or not depth or len(known := values.get(match[1] or match[2], ())) > 8:
         yield text
         return
-    known = values.get(match[1] or match[2], ())
-    for value in dict.fromkeys(
-        [*known[:8], *([match[3] or ""] if match[3] or not known else ()), *"$" * (len(known) > 8)]
-    ):
+    for value in dict.fromkeys([*known, *[match[3] or ""] * bool(match[3] or not known)]):
         yield from _expand(text[: match.start()] + value + text[match.end() :], values, depth - 1)
 
 
+def _is_stage(name: str, text: str) -> bool:
+    """Return whether a name is that of a stage, which the Dockerfile declares before any use and here-document."""
+    if not re.fullmatch("[0-9a-f]+", name):  # any other is free as the name of an image too
+        return False
+    lines = re.sub(r"(?m)^[ \t]*(#.*)?\r?\n", "", text.partition("<<")[0])
+    before, found, after = re.sub(r"\\[ \t]*\r?\n", "", lines).partition(name)
+    return bool(found and re.search(r"(?im)^FROM [^\n]* AS +\Z", before) and not after[:1].strip())
+
+
+def _judge_instruction(word: str, rest: str, values: Mapping[str, Sequence[str]], text: str) -> Iterator[Need]:
+    given = match[0] if (match := _FLAGS.match(rest)) else ""
+    flags, words = re.sub(r"[\"'\\]", "", given), rest[len(given) :].split()
+    place = f"Dockerfile: {word} {flags.strip()[:80]}".strip()
+    if re.search(r"--(network=(?!none|default)|security|device)", flags):
+        yield Need("build.network", place)
+    if any(".." in one for one in _expand(flags, values)):  # a cache's id is part of a path
+        yield Need("build.syntax", place)
+    # a variable there may also be one of the base image
+    names = [one for one in re.findall(r"(?i)from=([^\s,]*)", flags) if not _is_stage(one, text)]
+    # a here-document may have Python or SQL
+    if word == "FROM" and words and words[1:2] != ["import"] and not re.fullmatch(r"[\w.]*[(),;][^$]*", words[0]):
+        names += () if _is_stage(words[0], text) else _expand(words[0].strip("\"'"), values)
+    # engines need three digits of an id, and stages have numbers
+    yield from (need for name in names if not re.fullmatch(r"\w{0,2}", name) for need in _judge_image(name, place))
+
+
 def list_dockerfile_needs(text: str, options: Sequence[str]) -> Iterator[Need]:
-    """Yield the grants that a Dockerfile needs, which is built with these options of ``docker build``."""
+    """Yield the grants that a Dockerfile needs, which is built with these options. Raises DeniedError."""
     text = text.removeprefix("\ufeff")
-    for name, value in re.findall(r"(?im)^\s*(?:#|//)\s*(syntax|escape)\s*=\s*(\S*)", text):
+    for name, value in re.findall(r"(?im)^[^\S\n]*(?:#|//)\s*(syntax|escape)\s*=\s*(\S*)", text):
         if not (_FRONTEND.fullmatch(value) if name.lower() == "syntax" else value == "\\"):
             yield Need("build.syntax", f"Dockerfile: {name}={value[:80]}")
-    if text.lstrip().startswith("{"):  # BuildKit takes a frontend from JSON too
+    if re.match(r"\s*(#!.*\s*)?\{", text):  # BuildKit takes a frontend from JSON too
         yield Need("build.syntax", "Dockerfile")
     instructions = list(_list_instructions(text))
-    given = (one.removeprefix("--build-arg=").partition("=") for one in options if one.startswith("--build-arg="))
-    values = _list_defaults(instructions) | {name: [value] for name, _equals, value in given}
+    values = _list_values(instructions, options)
     for word, rest in (one for one in instructions if one[0] in ("FROM", "COPY", "ADD", "RUN")):
-        flags = re.sub(r"[\"'\\]", "", ((match := _FLAGS.match(rest)) and match[0]) or "")
-        if re.search(r"--(network=(?!none|default)|security|device)", flags):
-            yield Need("build.network", f"Dockerfile: {word} {flags.strip()[:80]}")
-        if any(".." in one for one in _expand(flags, values)):  # a cache's id is part of a path
-            yield Need("build.syntax", f"Dockerfile: {word} {flags.strip()[:80]}")
-        names = [one for one in re.findall(r"(?i)from=([^\s,]*)", flags) if not re.fullmatch("[0-9]{1,2}", one)]
-        words = rest[len(match[0]) if match else 0 :].split()
-        names += words[:1] if word == "FROM" and words[1:2] != ["import"] else []  # Python, in a here-document
-        for name in (one for given in names for one in _expand(given.strip("\"'"), values)):
-            # engines need three digits of an id, and "db" is a usual name of a stage
-            yield from _judge_image(name, f"Dockerfile: {word}") if len(name) > 2 else ()
+        yield from _judge_instruction(word, rest, values, text)

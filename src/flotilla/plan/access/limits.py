@@ -68,7 +68,9 @@ def _read_use(service: Service, name: str) -> tuple[float, float]:
     """Return what each replica may take of a resource, 0 for any amount, and what is reserved for it."""
     resources = service.resources
     reserved = parse_size(resources.memory or "0") if name == "memory" else resources.cpus or 0
-    return max(getattr(service.config, _RESOURCES[name][0]) or 0, 0), reserved
+    key, _step, least = _RESOURCES[name]
+    own = getattr(service.config, key) or 0
+    return own if own >= least else 0, reserved  # less may be rounded to 0, which engines take for no limit
 
 
 def _share(deployment: Deployment, name: str, most: float, state: ClusterState, fixed: Collection[str]) -> Deployment:

@@ -23,7 +23,7 @@ from ...spec.deployment import Deployment
 from ...spec.project_files import ProjectFiles
 from ...spec.protection import BackupSettings, VerifySettings
 from ...spec.proxy import HTTP, HTTPS, Acme, Listen, Proxy
-from ...spec.replica import PlacedFile
+from ...spec.replica import SECRET_PREFIX, PlacedFile
 from ...spec.service import Constraints, File, Health, Resources, Service
 from ..network import networks_of, uses_of
 from .names import PLAIN, Names
@@ -37,16 +37,21 @@ _ULIMITS = ("as", "core", "cpu", "data", "fsize", "locks", "memlock", "nofile", 
 _SHARED_PATHS = ("/etc/localtime", "/etc/timezone")
 _SYSCTL = r"(net\.[\w.]+|kernel\.(shm|msg|sem)\w*|fs\.mqueue\.\w+)"  # those of a container's own namespaces
 _TMPFS_OPTIONS = r"((size|mode|uid|gid|nr_inodes)=[\w%]+|r[ow]|(no)?(exec|suid|atime)|nodev|relatime|,)*"
-#: The engines read a mount as one text with these characters between its parts, and a secret replaces ``@NAME@``.
-_TARGET = re.compile(r"/(?!.*@FLOTILLA)[^:,]*")
-_PART = re.compile(r"(?!.*(@FLOTILLA|(^|/)\.\.(/|$)))[^%]*")
+#: A character of a text that a machine takes as it is: one without specifiers, and without the placeholder of a secret.
+_LITERAL = rf"(?!{SECRET_PREFIX})(%%|[^%\x00-\x1f])"
+#: The engines read a mount as one text with colons and commas between its parts.
+_TARGET = re.compile(rf"/((?![:,]){_LITERAL})*")
+_PART = re.compile(rf"(?!(.*/)?\.\.(/|$))({_LITERAL})*")
 #: The variables with which restic takes credentials. Others name programs and files of the machine.
 _OF_RESTIC = re.compile(
     r"AWS_(ACCESS_KEY_ID|SECRET_ACCESS_KEY|SESSION_TOKEN|DEFAULT_REGION)|B2_ACCOUNT_(ID|KEY)"
     r"|AZURE_ACCOUNT_(NAME|KEY|SAS)|RESTIC_(REST_USERNAME|REST_PASSWORD|COMPRESSION|PACK_SIZE)"
 )
-#: Engines take this for the beginning of the id of any image.
-_IMAGE_ID = re.compile(r"(sha256:)?[0-9a-f]+")
+#: The beginning of the id of any image; what podman takes for a store or a path; and a digest that is none.
+_LOCAL_IMAGE = re.compile(
+    r"(sha256:)?[0-9a-f]+|(containers-storage|dir|docker-archive|docker-daemon|oci|oci-archive|ostree|sif|tarball):.*"
+    r"|[^@]*@(?!sha256:[0-9a-f]{64}$).*"
+)
 
 
 class Need(NamedTuple):
@@ -94,7 +99,7 @@ def _within(least: int, most: int) -> Rule:
 
 def is_private_image(name: str) -> bool:
     """Return whether a name leads to an image that no registry has, such as one that another application has built."""
-    return is_kept_name(name) or bool(_IMAGE_ID.fullmatch(name))
+    return is_kept_name(name) or bool(_LOCAL_IMAGE.fullmatch(name))
 
 
 def _judge_image(name: str, _context: Context) -> Iterable[str]:

@@ -106,8 +106,8 @@ def user_of_template(name: str) -> str:
 def fill_backup_file(text: str, values: Mapping[str, str]) -> str:
     """Return the content of :func:`build_backup_file` with the values of its secrets. Raises KeyError, ValueError."""
     content = json.loads(text)
-    content["location"] = fill_location(content["location"], values)
-    return json.dumps(map_texts(content, lambda one: fill_text(one, values)), sort_keys=True)
+    filled = map_texts(content, lambda one: fill_text(one, values))
+    return json.dumps({**filled, "location": fill_location(content["location"], values)}, sort_keys=True)
 
 
 def build_backup_file(application: str, backup: BackupSettings) -> ClusterFile:
