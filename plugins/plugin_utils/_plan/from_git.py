@@ -61,8 +61,11 @@ Restart=always
 RestartSec=10
 TimeoutStartSec=infinity
 TimeoutStopSec=10
-# what is checked out goes with the job
 PrivateTmp=yes
+# The checkout goes with the job. In its private /var/tmp, systemd could not give it to the unit that reads it.
+CacheDirectory={job}
+CacheDirectoryMode=0700
+ExecStopPost=+/bin/rm -rf /var/cache/{job}
 RuntimeDirectory={job}
 RuntimeDirectoryMode=0700
 
@@ -146,7 +149,7 @@ def _transport_warnings(repository: str, secrets: t.Mapping[str, str]) -> t.Iter
     if plain and not secrets["signers"]:
         yield (
             f"repository uses {plain[0]}, which does not authenticate the server: anybody on the network path can have"
-            " their own commit deployed as root; use https:// or ssh, or set git_signers"
+            " their own commit deployed; use https:// or ssh, or set git_signers"
         )
     if plain and secrets["token"]:
         yield f"repository uses {plain[0]}, so anybody on the network path can read git_token; use https://"

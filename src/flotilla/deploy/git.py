@@ -38,7 +38,7 @@ MOST = 500  # characters of one reason
 MOST_TOLD = 1200  # characters of all that is wrong: systemd drops a message of more than 4 KiB
 TASK_SECONDS = 3600  # a task that hangs must not keep the next commit waiting for ever
 _FAILED = re.compile(r"fatal: \[[^\]]*\](?: -> [^:]*)?: (?:FAILED|UNREACHABLE)! => (\{.*\})$")
-_ORIGIN = re.compile(r"Origin: (?:/var/tmp/[^/]+/)?(\S+)")
+_ORIGIN = re.compile(r"Origin: (?:/var/(?:tmp|cache/[^/]+)/[^/]+/)?(\S+)")
 _ERROR = re.compile(r"(?:ERROR! |\[ERROR\]: )(.+)")
 _HINTS = {
     "certificate": "give the server's own authority in git_ca",
@@ -384,7 +384,7 @@ def from_git(session: Session, arguments: list[str]) -> int:
         os.environ["ANSIBLE_VAULT_PASSWORD_FILE"] = str(secrets["vault"])
     branch = session.options.text("branch")
     # containers that mount "." get the mode of this folder, so the private one is that above it
-    (checkout := Path(mkdtemp(dir="/var/tmp"), "checkout")).mkdir()
+    (checkout := Path(mkdtemp(dir=os.environ.get("CACHE_DIRECTORY", "/var/tmp")), "checkout")).mkdir()
     repository = Repository(url, branch, checkout, secrets)
     deployer = Deployer(session, repository, playbook, settings, state, given.get("rollback", ""))
     known = deployer.record.reason

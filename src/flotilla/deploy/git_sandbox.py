@@ -37,14 +37,17 @@ _VISIBLE = (
 )
 
 
-def build_sandbox_command(job: str, checkout: Path, compose: str) -> list[str]:
+def build_sandbox_command(job: str, root: Path, checkout: Path, compose: str) -> list[str]:
     """Return the command that runs ``node deploy-commit`` for as long as a job's unit runs. Pure.
 
+    :param root: an empty folder, which becomes the unit's ``/``
     :param compose: the path of docker compose
     """
     binds = (*(f"-{one}" for one in _VISIBLE), _SOCKET, str(checkout), f"{compose}:{_PROGRAMS}/docker-compose")
     properties = (
-        *(f"BindsTo={job}", "DynamicUser=yes", "SupplementaryGroups=fleet", "TemporaryFileSystem=/:ro"),
+        *(f"BindsTo={job}", "DynamicUser=yes", "SupplementaryGroups=fleet"),
+        # With DynamicUser, systemd ignores TemporaryFileSystem=/ and shows the machine's files.
+        f"RootDirectory={root}",
         *("MountAPIVFS=yes", "ProtectProc=invisible", "PrivateDevices=yes", "IPAddressDeny=link-local"),
         f"BindReadOnlyPaths={' '.join(binds)}",
         f"Environment=HOME=/tmp PATH={_PROGRAMS}:{installed().search_path()}",
@@ -75,7 +78,8 @@ def deploy_commit(session: Session, variables: Mapping[str, Any], folder: Path, 
         (compose,) = find_compose()
     except ComposeError as error:
         return "; ".join(error.args)
-    words = build_sandbox_command(f"{Path(os.environ['RUNTIME_DIRECTORY']).name}.service", folder, compose)
+    (root := folder.with_name("root")).mkdir(exist_ok=True)
+    words = build_sandbox_command(f"{Path(os.environ['RUNTIME_DIRECTORY']).name}.service", root, folder, compose)
     task = json.dumps({"variables": variables, "folder": str(folder), "commit": commit})
     sys.stdout.flush()
     # what it tells goes to the job's own journal
