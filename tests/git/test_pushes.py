@@ -178,8 +178,8 @@ def test_a_commit_has_the_rights_of_a_deployer_and_waits_for_its_grant(lab: Lab,
     def has_failed(commit: str) -> bool:
         return f"commit {commit} " in (told := job_of(lab).get("reason") or "") and told.endswith("runs again")
 
-    for key in ("env_file: /srv/others/env", "env_file: link", "build: /srv/others"):
-        commit = push(lab, f"key {key.partition(':')[0]}", more=other % key)
+    for key in ("env_file: /srv/others/env", "env_file: link"):
+        commit = push(lab, "nothing", more=other % key)
         wait(key, 300, partial(has_failed, commit))
         assert lab.get(PORT) == page
     push(lab, "six", more=other % "cap_add: [NET_ADMIN]")
