@@ -65,7 +65,7 @@ PrivateTmp=yes
 # The checkout goes with the job. In its private /var/tmp, systemd could not give it to the unit that reads it.
 CacheDirectory={job}
 CacheDirectoryMode=0700
-ExecStopPost=+/bin/rm -rf /var/cache/{job}
+ExecStopPost=find /var/cache/{job} -mindepth 1 -delete
 RuntimeDirectory={job}
 RuntimeDirectoryMode=0700
 
