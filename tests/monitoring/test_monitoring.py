@@ -27,7 +27,7 @@ VARIABLES = {
             "name": "prometheus",
             "authority": "fleet-api-ca",
             "common_name": "prometheus",
-            "organizations": ["fleet:view"],
+            "organizations": ["fleet:viewer"],
             "owner": "nobody",
             "group": "nogroup",
         }

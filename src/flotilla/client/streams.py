@@ -65,8 +65,7 @@ class _WebSocket:
         self.socket = client.endpoint.open_socket(client.timeout or None)
         self.socket.setblocking(False)
         self.is_open, self._status, self._partial = False, 0, b""
-        given = {**client.endpoint.headers, protocol.HEADER: protocol.OURS.text}
-        headers = [(name.encode(), value.encode()) for name, value in given.items()]
+        headers = [(protocol.HEADER.encode(), protocol.OURS.text.encode())]
         self.unsent = self._state.send(wsproto.events.Request("fleetd", f"{PREFIX}/streams", extra_headers=headers))
 
     def close(self) -> None:

@@ -63,9 +63,7 @@ class Notice:
     @property
     def summary(self) -> str:
         """What viewers and metrics get in place of the text."""
-        return (
-            self.text if self.public else f"{self.key} needs attention: 'fleetctl notices' tells an administrator why"
-        )
+        return self.text if self.public else f"{self.key} needs attention: 'fleetctl notices' tells an operator why"
 
     @property
     def key(self) -> str:
