@@ -223,6 +223,10 @@ test-engine-update: venv apt-lists base ## docker goes from 20.10 to 28 under an
 test-quadlets: venv apt-lists base ## what podman's generator makes of Quadlets, and a folder of them on three hosts: about five minutes
 	$(BIN)/pytest -rP tests/quadlets
 
+.PHONY: test-access
+test-access: venv apt-lists base ## a deployer with a key who tries to get root and the data of others, with docker and podman
+	$(BIN)/pytest -v tests/access
+
 .PHONY: test-git
 test-git: venv apt-lists base ## a repository that three machines deploy, with a broken version and a lost machine: about six minutes
 	$(BIN)/pytest -v -rP tests/git

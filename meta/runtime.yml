@@ -13,6 +13,7 @@ action_groups:
     - etcd_wait
     - fleet_etcd_users
   fleet:
+    - access
     - application_secret
     - backup
     - deploy

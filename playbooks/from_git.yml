@@ -48,6 +48,7 @@
           state: "{{ git_state }}"
           signed: "{{ git_signers is defined }}"
           rollback: "{{ git_rollback | string }}"
+          role: "{{ git_role }}"
       register: __git_plan
 
     - name: Disable deployment from git
@@ -128,6 +129,7 @@
     git_variables: {}
     git_token: ""
     git_rollback: ""
+    git_role: ""
     git_known_hosts: ~/.ssh/known_hosts
     # paths begin where the command is called; what ansible-vault has encrypted is read, too
     here: "{{ '.' | realpath }}"

@@ -3,7 +3,7 @@
 # Every machine needs an address for fleet's API, and a certificate with which Prometheus may read there. In group_vars/all.yml:
 #   fleet_listen: "{{ ansible_host }}:49153"
 #   pki_extra_certificates:
-#     - {name: prometheus, authority: fleet-api-ca, common_name: prometheus, organizations: ["fleet:viewer"], owner: nobody, group: nogroup}
+#     - {name: prometheus, authority: fleet-api-ca, common_name: prometheus, organizations: ["fleet:view"], owner: nobody, group: nogroup}
 # Then:
 #   ansible-playbook -i INVENTORY flotilla.cluster.site
 #   ansible-playbook -i INVENTORY examples/monitoring/monitoring.yml

@@ -56,7 +56,7 @@ options:
         type: str
         required: true
       organizations:
-        description: Organizations of the subject, such as V(fleet:operator) for a client of the fleet API.
+        description: Organizations of the subject, such as V(fleet:view) for a client of the fleet API.
         type: list
         elements: str
         default: []

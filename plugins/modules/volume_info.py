@@ -16,7 +16,7 @@ options:
     type: str
   refresh:
     description:
-      - Whether all machines first say what they have, which needs the role operator. The cluster corrects its records
+      - Whether all machines first say what they have, which needs the role deploy. The cluster corrects its records
         by that, as it does by itself every hour and after changes.
     type: bool
     default: false

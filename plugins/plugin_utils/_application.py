@@ -53,13 +53,14 @@ def describe_release(outcome: Outcome) -> dict[str, t.Any]:
     return {"changed": outcome.changed, "release": status.number if status else 0, "warnings": [*outcome.plan.warnings]}
 
 
-class ApplicationAction(ActionBase):
-    """An action on the application of the option ``application``. ``ARGUMENTS`` has its other options."""
+class ClusterAction(ActionBase):
+    """An action that talks to fleet's API. ``ARGUMENTS`` has its options beside those of the connection."""
 
     ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {}
+    SHARED: t.ClassVar[dict[str, dict[str, t.Any]]] = {}
     _supports_check_mode = True
 
-    def operate(self, cluster: Cluster, asked: Values, options: Options) -> dict[str, t.Any]:
+    def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
         """Return the task's result. Raises CtlError."""
         raise NotImplementedError
 
@@ -68,25 +69,37 @@ class ApplicationAction(ActionBase):
         result, variables = super().run(tmp, task_vars), task_vars or {}
         action: t.Any = self  # ansible-core's plugins have no annotations
         # the module fleet_request checks those of the connection
-        shared: dict[str, t.Any] = {
-            "application": {"type": "str", "required": True},
-            **{name: {"type": "raw"} for name in CONNECTION},
-        }
-        shared["timeout"] = {"type": "int", "default": Policy.timeout}
-        _validation, asked = action.validate_argument_spec(argument_spec={**shared, **self.ARGUMENTS})
+        connection = {name: {"type": "raw"} for name in CONNECTION}
+        _validation, asked = action.validate_argument_spec(
+            argument_spec={**self.SHARED, **connection, **self.ARGUMENTS}
+        )
         transport = ModuleTransport(
             action, {key: asked[key] for key in CONNECTION if asked[key] is not None}, variables
         )
-        options = Options(
-            dry_run=bool(self._task.check_mode), wait=asked.get("wait", True), policy=Policy(timeout=asked["timeout"])
-        )
         try:
-            if errors := name_errors(asked["application"]):
-                raise CtlError("; ".join(errors))
             with progress(self._task, variables):
-                result |= self.operate(Cluster(transport), asked, options)
+                result |= self.act(Cluster(transport), asked)
         except CtlError as error:
             return {**result, "failed": True, "msg": str(error)}
         finally:
             action._remove_tmp_path(action._connection._shell.tmpdir)
         return {**result, "ansible_facts": transport.discovered} if transport.discovered else result
+
+
+class ApplicationAction(ClusterAction):
+    """An action on the application of the option ``application``."""
+
+    SHARED: t.ClassVar[dict[str, dict[str, t.Any]]] = {
+        "application": {"type": "str", "required": True},
+        "timeout": {"type": "int", "default": Policy.timeout},
+    }
+
+    def operate(self, cluster: Cluster, asked: Values, options: Options) -> dict[str, t.Any]:
+        """Return the task's result. Raises CtlError."""
+        raise NotImplementedError
+
+    def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
+        if errors := name_errors(asked["application"]):
+            raise CtlError("; ".join(errors))
+        policy = Policy(timeout=asked["timeout"])
+        return self.operate(cluster, asked, Options(policy, bool(self._task.check_mode), asked.get("wait", True)))

@@ -17,6 +17,7 @@ for _folder in (_HERE, _HERE.parents[1] / "src"):
     if str(_folder) not in sys.path:
         sys.path.insert(0, str(_folder))
 
+from access_keys import keys  # noqa: E402, F401
 from ctl_runner import _interruptible, ctl, store  # noqa: E402, F401
 from fakes import TTL, FakeMachine  # noqa: E402
 from shop import shop  # noqa: E402, F401

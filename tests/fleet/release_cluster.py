@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import ssl
 import threading
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -63,6 +64,7 @@ from flotilla.common.releases import Application, Release
 from flotilla.common.volumes import StoredSnapshot
 from flotilla.etcd import op_put
 from flotilla.fleetd.api.app import make_app, make_runner
+from flotilla.fleetd.api.connections import TlsSite
 from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.cluster.files import Cipher, FileStore
 from flotilla.fleetd.cluster.model import UnitState, encode_record
@@ -140,6 +142,7 @@ class ReleaseCluster:
         """The letters of the machines that take none."""
         self.serve: Serve | None = None
         """What answers them in place of fleetd's own."""
+        self.sites: dict[str, TlsSite] = {}
         self._peers: list[Peers] = []
         self.machines: list[FakeMachine] = []
         self._url, self._folder = etcd_url, folder
@@ -181,9 +184,28 @@ class ReleaseCluster:
         self.api: Registry = self._api.registry
         self.api.execute = self.execute  # type: ignore[method-assign]
         self.api.open_stream = self.open_stream  # type: ignore[method-assign]
-        self._runner = make_runner(make_app(self.api, self._api.id, files=self.store.files), shutdown_timeout=0.1)
+        self._runner = make_runner(
+            make_app(self.api, self._api.id, files=self.store.files, authority=str(self._folder / "ca.crt")),
+            shutdown_timeout=0.1,
+        )
         await self._runner.setup()
         await web.UnixSite(self._runner, str(self.socket)).start()
+
+    def open_api(self, context: ssl.SSLContext) -> None:
+        """Have the machines name a port of this one, at which the API listens with TLS. Its CA is ``ca.crt``."""
+
+        async def listen() -> None:
+            for machine in self.machines:
+                self.sites[machine.id[0]] = site = TlsSite(self._runner, "127.0.0.1", 0, context)
+                await site.start()
+                address = f"127.0.0.1:{self._runner.addresses[-1][1]}"
+                machine.presence.machine = replace(machine.presence.machine, api_address=address)
+                machine.presence.tell_podman(address)  # any news has it write its record
+
+        self.run(listen())
+        wait(
+            "the addresses", SECONDS, lambda: all(one.api_address for one in self.run(self.api.machines())), pause=0.02
+        )
 
     async def stop(self) -> None:
         await self._runner.cleanup()

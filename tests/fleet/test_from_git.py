@@ -389,7 +389,7 @@ def test_a_commit_that_is_refused_for_versions_stays_due(
 
     monkeypatch.setattr("flotilla.deploy.git_compose.deploy_compose", deploy)
     monkeypatch.setattr("site.main", lambda: None)
-    (tmp_path / "run/variables.json").write_text("{}")
+    (tmp_path / "run/variables.json").write_text('{"git_role": "admin"}')
     commit, machine = shop.push("any"), shop.machine(tmp_path / "first")
     machine._playbook = from_git.COMPOSE
     with pytest.raises(VersionError):

@@ -114,7 +114,7 @@ def test_each_key_that_can_hold_a_password_has_one_here() -> None:
 def as_viewer() -> Iterator[None]:
     """Have new connections be those of a viewer. ``api/test_operating.py`` tests who is one."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(connections, "client_of", lambda _transport: Client(Role.VIEWER, False, "viewer"))
+        patch.setattr(connections, "client_of", lambda _transport: Client(Role.VIEW, False, "viewer"))
         yield
 
 
@@ -122,7 +122,7 @@ def read_everything(shop: Shop) -> dict[str, tuple[int, str]]:
     """Return status and body of each path of the API; of a stream, what it sends until it is first quiet."""
     machine, answers = shop.cluster.machines[0].id, {}
     query = f"?name=shop-db@1.service&application=shop&machineID={machine}"
-    for path in app._routes(*[MagicMock()] * 6):
+    for path in app._routes(*[MagicMock()] * 7):
         for name in ("shop", "broken") if path.startswith("/applications") else shop.cluster.units():
             if (target := path.format(name=name, machine=machine, number=1)) not in answers:
                 with closing(UnixConnection(shop.cluster.socket)) as connection:
@@ -169,7 +169,7 @@ def test_a_viewer_reads_no_password_and_still_sees_what_runs(shop: Shop) -> None
         assert [shop.ok(*words) for words in commands] == shown_to_admins
         assert "shop" in shop.ok("ls")
         for words in (["exec", "web"], ["run", "web"], ["cp", "web:/etc/passwd", "-"]):
-            assert "role operator" in shop.refused(*words)
+            assert "role deploy" in shop.refused(*words)
         for command in ("list-units", "list-unit-files", "list-machines", "notices"):
             assert fleetctl([f"--endpoint=unix://{shop.cluster.socket}", command]) == 0
 

@@ -15,11 +15,10 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
-from datetime import UTC, datetime, timedelta
-from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
+from api_pki import Pki
 from api_server import Server
 from hypothesis import given
 from hypothesis import strategies as st
@@ -172,57 +171,6 @@ def test_servers_that_are_not_fleetd(
 # -- TLS -----------------------------------------------------------------------
 
 
-class Pki:
-    """An authority with one certificate for the server and one for a client."""
-
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        from cryptography import x509
-        from cryptography.hazmat.primitives.asymmetric import ec
-
-        self._x509 = x509
-        self._ca_key = ec.generate_private_key(ec.SECP256R1())
-        self._ca_name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "test-ca")])
-        self._issue("ca", self._ca_name, self._ca_key, ca=True)
-        for name in ("server", "client"):
-            key = ec.generate_private_key(ec.SECP256R1())
-            organization = x509.NameAttribute(x509.NameOID.ORGANIZATION_NAME, "fleet:operator")
-            common_name = x509.NameAttribute(x509.NameOID.COMMON_NAME, name)
-            self._issue(name, x509.Name([organization, common_name]), key)
-
-    def _issue(self, name: str, subject: object, key: object, ca: bool = False) -> None:
-        from cryptography.hazmat.primitives import hashes, serialization
-
-        x509, now = self._x509, datetime.now(UTC)
-        builder = (
-            x509.CertificateBuilder(self._ca_name, subject, key.public_key(), x509.random_serial_number())
-            .not_valid_before(now - timedelta(minutes=5))
-            .not_valid_after(now + timedelta(hours=1))
-            .add_extension(x509.BasicConstraints(ca, None), critical=True)
-            .add_extension(x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))]), critical=False)
-            .add_extension(
-                x509.AuthorityKeyIdentifier.from_issuer_public_key(self._ca_key.public_key()), critical=False
-            )
-            .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
-        )
-        if ca:
-            usage = x509.KeyUsage(False, False, False, False, False, True, True, False, False)
-            builder = builder.add_extension(usage, critical=True)
-        certificate = builder.sign(self._ca_key, hashes.SHA256())
-        self.path(name, "crt").write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
-        pem, pkcs8 = serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8
-        self.path(name, "key").write_bytes(key.private_bytes(pem, pkcs8, serialization.NoEncryption()))
-
-    def path(self, name: str, kind: str) -> Path:
-        return self.folder / f"{name}.{kind}"
-
-    def server_context(self) -> ssl.SSLContext:
-        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(self.path("ca", "crt")))
-        context.load_cert_chain(self.path("server", "crt"), self.path("server", "key"))
-        context.verify_mode = ssl.CERT_REQUIRED
-        return context
-
-
 @pytest.fixture(scope="module")
 def pki(tmp_path_factory: pytest.TempPathFactory) -> Pki:
     return Pki(tmp_path_factory.mktemp("pki"))
@@ -247,18 +195,17 @@ def test_https_with_a_client_certificate(
     unit.write_text("[Service]\nExecStart=/bin/true\n")
     assert main(["--endpoint", https, *_flags(pki), "submit", str(unit)]) == 0
     assert capfd.readouterr().out == "Unit a.service inactive\n"
-    assert 'by subject="organizationName=fleet:operator,commonName=client" address=127.0.0.1: 201' in caplog.text
+    assert 'by subject="organizationName=fleet:admin,commonName=client" address=127.0.0.1: 201' in caplog.text
 
 
 def test_the_role_of_a_certificate_is_looked_at(https: str, pki: Pki, capfd: pytest.CaptureFixture[str]) -> None:
-    """Of an operator: reading and units, but no machines."""
-    fleetctl = ["--endpoint", https, *_flags(pki)]
+    fleetctl = ["--endpoint", https, *_flags(pki, "viewer")]
     assert main([*fleetctl, "list-machines", "--full", "--no-legend"]) == 0
     machine = capfd.readouterr().out.split()[0]
     assert main([*fleetctl, "metadata", machine, "a=b"]) == 1
     assert capfd.readouterr().err == (
-        "PATCH of machines needs the role admin, the client's certificate has operator: its organization (O) must be "
-        "fleet:admin\n"
+        "PATCH of machines needs the role deploy, and certificate viewer has view: ask an administrator to do it, or"
+        " for a key with that role ('flotilla access add NAME --role deploy')\n"
     )
 
 

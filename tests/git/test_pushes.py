@@ -9,6 +9,7 @@ import json
 import subprocess
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -85,6 +86,7 @@ def lab(folder: Path) -> Iterator[Lab]:
             try:
                 made.play(HERE / "docker_compose.yml", program=str(docker_compose.folder() / "docker-compose"))
                 push(made, "one")
+                made.on(made.hosts[0], f"flotilla access grant shop port={PORT}")
                 set_up(made)
                 yield made
             finally:
@@ -166,6 +168,26 @@ def test_a_service_that_comes_back_has_its_data(lab: Lab) -> None:
     push(lab, "five", more=NOTES)
     wait("its second start", 300, lambda: begun() == {home: 2})
     lab.on(home, "fleetctl destroy /tmp/busy*.service")
+
+
+def test_a_commit_has_the_rights_of_a_deployer_and_waits_for_its_grant(lab: Lab, page: str) -> None:
+    lab.on_all("mkdir -p /srv/others; echo WORD=canary >/srv/others/env")
+    other = "\n  other: {image: 'flotilla/busybox:1', command: sleep infinity, stop_grace_period: 1s, %s}\n"
+    (lab.folder / "clone/link").symlink_to("/srv/others/env")
+
+    def has_failed(commit: str) -> bool:
+        return f"commit {commit} " in (told := job_of(lab).get("reason") or "") and told.endswith("runs again")
+
+    for key in ("env_file: /srv/others/env", "env_file: link"):
+        commit = push(lab, "nothing", more=other % key)
+        wait(key, 300, partial(has_failed, commit))
+        assert lab.get(PORT) == page
+    push(lab, "six", more=other % "cap_add: [NET_ADMIN]")
+    wait("its refusal", 300, lambda: "needs cap_add=NET_ADMIN" in (job_of(lab).get("reason") or ""))
+    assert lab.get(PORT) == page
+    lab.on(lab.hosts[0], "flotilla access grant shop cap_add=NET_ADMIN")
+    wait("the version that has waited", 300, lambda: says(lab, "six"))
+    assert "git job on" in lab.on(lab.hosts[0], "flotilla audit -p shop")
 
 
 def test_secrets_are_in_no_unit_or_log(lab: Lab) -> None:

@@ -27,7 +27,7 @@ VARIABLES = {
             "name": "prometheus",
             "authority": "fleet-api-ca",
             "common_name": "prometheus",
-            "organizations": ["fleet:viewer"],
+            "organizations": ["fleet:view"],
             "owner": "nobody",
             "group": "nogroup",
         }

@@ -185,5 +185,5 @@ def test_the_inventory_and_its_vault(project: Project, tmp_path: Path) -> None:
 
 def test_actionlint_accepts_the_workflow() -> None:
     actionlint = go_programs.build(*ACTIONLINT, ["actionlint"]) / "actionlint"
-    workflow = EXAMPLE / ".github/workflows/test.yml"
-    done(str(actionlint), f"-shellcheck={PROGRAMS / 'shellcheck'}", str(workflow), timeout=300)
+    workflows = sorted(EXAMPLE.glob(".github/workflows/*.yml"))
+    done(str(actionlint), f"-shellcheck={PROGRAMS / 'shellcheck'}", *map(str, workflows), timeout=300)

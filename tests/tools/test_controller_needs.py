@@ -70,7 +70,8 @@ def test_the_python_packages_are_those_that_plugins_import() -> None:
 
 
 def test_all_files_that_start_programs_are_known() -> None:
-    on_hosts = ("plugins/modules/", "plugins/module_utils/", "src/flotilla/deploy/git.py")
+    on_hosts = ["plugins/modules/", "plugins/module_utils/"]
+    on_hosts += [f"src/flotilla/deploy/{name}.py" for name in ("build_guard", "git", "git_sandbox")]
     python = {name for name, used in IMPORTS.items() if "subprocess" in used}
     found = {name for name in python if not name.startswith((*on_hosts, *FOR_MOLECULE))}
     found |= {str(step.file.relative_to(ROOT)) for step in steps() if "ansible.builtin.pipe" in str(step.own)}

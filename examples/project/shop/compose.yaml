@@ -4,7 +4,7 @@ services:
   web:
     image: flotilla/busybox:1
     init: true
-    ports: ["8080:80"]
+    ports: ["${SHOP_PORT:-8080}:80"]
     environment:
       PASSWORD: ${SHOP_PASSWORD}
     command:

@@ -221,6 +221,11 @@ def servers(key: str, text: str) -> tuple[str, ...]:
     return urls
 
 
+def name_audit_prefix(prefix: str) -> str:
+    """Return the prefix of the audit log of the fleet whose other keys have this one."""
+    return f"/flotilla/audit{prefix}"
+
+
 def host_and_port(key: str, text: str) -> tuple[str, int] | None:
     """``HOST:PORT`` or ``[IPV6]:PORT``; "" is none."""
     parts = re.fullmatch(r"(?:\[([0-9A-Fa-f:.]+)\]|([^][:\s]*)):([0-9]{1,5})", text)

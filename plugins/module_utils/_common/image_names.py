@@ -26,6 +26,17 @@ def format_kept_name(reference: str, digits: str) -> str:
     return f"{parse_repository(reference)}{_TAG}{digits[:_DIGITS]}"
 
 
+def format_build_tag(reference: str, digits: str, application: str) -> str:
+    """Return the tag of a build whose sources have this hash. No other application can claim to have built it."""
+    return f"{parse_repository(reference)}{_TAG}sources-{digits}-{application}"
+
+
+def find_builder(name: str) -> str:
+    """Return the application in a tag of :func:`format_build_tag`; "" for any other name."""
+    match = re.fullmatch(f"[^@]+{_TAG}sources-[0-9a-z]+-([^:/@]+)", name)
+    return match[1] if match else ""
+
+
 def is_kept_name(name: str) -> bool:
     """Return whether a name is one of :func:`format_kept_name`, which no registry has."""
     return _TAG in name

@@ -9,6 +9,7 @@ never changes, which the kernel of a client's machine translates to that of a re
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -44,6 +45,9 @@ PORTS_LINK_PORT = 61954
 RELAY_ADDRESS = "192.88.99.6"
 #: Connections to port 2379 of the resolver's address arrive here, at the gateway to the applications' keys in etcd.
 ETCD_GATEWAY_PORT = 61979
+#: Where clouds tell a machine its user-data and credentials: most at link-local addresses; Alibaba, Azure and Oracle's
+#: first cloud at the others.
+CLOUD_METADATA = ("169.254.0.0/16", "100.100.100.200", "168.63.129.16", "192.0.0.192")
 ETCD_NAME = "etcd.flotilla.internal"
 ETCD_ENDPOINT = f"http://{ETCD_NAME}:2379"
 #: Each application has its keys below this, its name and a slash.
@@ -401,6 +405,11 @@ def title(service: str, ports: Iterable[int], port: int) -> str:
     return service if port == next(iter(ports), 0) else f"{service}.{port}"
 
 
+def derive_lease_tag(application: str) -> int:
+    """Return the upper half of the ids of an application's leases in etcd, which says whose they are."""
+    return int.from_bytes(hashlib.sha256(f"{APPLICATION_KEYS}{application}/".encode()).digest()[:4], "big") >> 1 or 1
+
+
 def certificate_file(host: str) -> str:
     """Return the name of the file with a host's certificate and key, among those of its application."""
     return f"{host.replace('*', 'wildcard_')}.pem"
@@ -444,4 +453,6 @@ def names_for(client: str, applications: Mapping[str, ApplicationNetwork]) -> di
             for name in {text.lower() for alias, one in pairs for text in (alias, f"{alias}.{one}")}:
                 (own if application == owner else others).setdefault(name, []).append(service)
             used.update({name.lower(): [service] for name, target in asking.uses.items() if target == service.name})
+    # no alias takes the name that a service has in the whole cluster
+    others = {name: [one for one in some if one.name == name] or some for name, some in others.items()}
     return {**others, **own, **used}

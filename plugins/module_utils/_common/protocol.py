@@ -18,6 +18,8 @@ PROTOCOL = 2
 OLDEST_UPGRADABLE = 2
 #: In requests about applications and volumes, and in all answers: the sender's :class:`Version`.
 HEADER = "Flotilla-Version"
+#: In the requests of a git job: the application whose deployer it is, in place of an administrator.
+GIT_JOB_HEADER = "Flotilla-Git-Job"
 #: The status of an answer that refuses for the sake of versions ("Upgrade Required").
 REFUSED = 426
 #: Holds the :class:`Version` that site.yml has given a machine.

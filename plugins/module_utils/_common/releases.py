@@ -256,12 +256,17 @@ class Clone:
 
 @dataclass(frozen=True)
 class Application:
-    """The history of an application, oldest release first. ``revision`` is that of its record in etcd, or 0."""
+    """The history of an application, oldest release first.
+
+    :ivar revision: that of its record in etcd, or 0
+    :ivar since: by the name of each service, since when it has had that; another application may have had it before
+    """
 
     name: str
     releases: tuple[ReleaseStatus, ...] = ()
     revision: int = 0
     clone: Optional[Clone] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
+    since: Mapping[str, int] = field(default_factory=dict, compare=False)
 
     @property
     def expires(self) -> int:

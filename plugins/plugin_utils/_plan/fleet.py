@@ -114,6 +114,7 @@ def problems_of(
 # The keys are those of docs/fleet-contract.md. Kinds that end with a slash stand for all keys below them.
 ENGINE = ("leader", "notices", "target/", "assign/", "move/", "volume/")
 API = (
+    "access",
     "unit/",
     "file/",
     "metadata/",
@@ -176,7 +177,7 @@ def roles(
         item["permissions"] += [APPLICATIONS, *([UNITS] if units else [])]
     api = _role("fleet-api", normal, API)
     api["permissions"].append({**APPLICATIONS, "access": "write"})  # it removes the keys of a clone
-    api["permissions"].append(REBOOT)
+    api["permissions"] += [REBOOT, {"access": "readwrite", "key": config.name_audit_prefix(normal), "prefix": True}]
     return [_role("fleet-engine", normal, ENGINE), api, *own]
 
 

@@ -61,8 +61,11 @@ Restart=always
 RestartSec=10
 TimeoutStartSec=infinity
 TimeoutStopSec=10
-# what is checked out goes with the job
 PrivateTmp=yes
+# The checkout goes with the job. In its private /var/tmp, systemd could not give it to the unit that reads it.
+CacheDirectory={job}
+CacheDirectoryMode=0700
+ExecStopPost=find /var/cache/{job} -mindepth 1 -delete
 RuntimeDirectory={job}
 RuntimeDirectoryMode=0700
 
@@ -146,7 +149,7 @@ def _transport_warnings(repository: str, secrets: t.Mapping[str, str]) -> t.Iter
     if plain and not secrets["signers"]:
         yield (
             f"repository uses {plain[0]}, which does not authenticate the server: anybody on the network path can have"
-            " their own commit deployed as root; use https:// or ssh, or set git_signers"
+            " their own commit deployed; use https:// or ssh, or set git_signers"
         )
     if plain and secrets["token"]:
         yield f"repository uses {plain[0]}, so anybody on the network path can read git_token; use https://"
@@ -185,6 +188,7 @@ def plan_from_git(
     state: str = "present",
     signed: bool = False,
     rollback: str = "",
+    role: str = "",
 ) -> FromGitPlan:
     """Decide about one machine.
 
@@ -196,6 +200,7 @@ def plan_from_git(
     :arg docker_compose: its version on the machine, "" without it
     :arg signed: whether a file of signers was named, even an empty one
     :arg rollback: ``FROM..TO``, two commits: allows that one step out of the signed history
+    :arg role: of whoever can push, deploy or admin; "" for the lowest that will do
     """
     name = name or name_of(repository)
     wanted = [kind for kind in PLAYBOOKS if paths.get(kind)]
@@ -207,6 +212,8 @@ def plan_from_git(
     problems += _job_problems(host, wanted, variables) if state == "present" else []
     if state not in ("present", "absent"):
         problems.append(f"git_state is '{state}': give present or absent")
+    if role not in ("", "admin", *["deploy"] * (wanted == ["compose"])):
+        problems.append(f"git_role is '{role}': give admin, or for a compose file deploy")
     if problems:
         return FromGitPlan(problems)
     kind, job = wanted[0], f"deploy-{name}"
@@ -219,7 +226,7 @@ def plan_from_git(
     settings = {
         "files": {key: f"{text.rstrip()}\n" for key, text in texts.items() if text},
         # A failed play makes the job roll back, which brings no lost machine back.
-        "variables": {"service_allow_downtime": True, **own, **variables},
+        "variables": {"service_allow_downtime": True, **own, **variables, **({"git_role": role} if role else {})},
         "version": protocol.OURS.text,
         **({"rollback": rollback} if rollback else {}),
     }

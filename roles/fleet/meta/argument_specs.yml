@@ -66,7 +66,8 @@ argument_specs:
         default: false
       fleet_listen:
         description: >-
-          Address and port at which the API listens over TCP, for clients with a certificate. "" means the Unix socket only.
+          Address and port at which the API listens with TLS, such as V(0.0.0.0:49153), for clients with an access key or a
+          certificate. "" means the Unix socket only.
         type: str
         default: ''
       fleet_listen_cafile:

@@ -105,7 +105,7 @@ argument_specs:
             type: str
             required: true
           organizations:
-            description: Organizations of the subject, such as V(fleet:operator) for a client of the fleet API.
+            description: Organizations of the subject, such as V(fleet:view) for a client of the fleet API.
             type: list
             elements: str
           sans:
@@ -154,7 +154,7 @@ argument_specs:
             type: str
             required: true
           organizations:
-            description: Organizations of the subject, such as V(fleet:operator) for a client of the fleet API.
+            description: Organizations of the subject, such as V(fleet:view) for a client of the fleet API.
             type: list
             elements: str
           sans:

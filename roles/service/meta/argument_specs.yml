@@ -207,7 +207,7 @@ argument_specs:
         default: "12h"
       environment:
         description: >-
-          Environment variables. Operators can read them in releases; passwords belong in C(secret_environment). Write
+          Environment variables. Deployers can read them in releases; passwords belong in C(secret_environment). Write
           V("true") and V("") in quotes, or YAML does not read them as strings.
         type: dict
       secret_environment:

@@ -50,6 +50,7 @@ VERBS = {
             Flag("interval", 60.0, "seconds between two polls of the repository"),
         ),
     ),
+    "deploy-commit": Command("...deploy.git_sandbox:deploy_from_input", "deploy what from-git has checked out"),
     "await-network": Command("...node.network:await_network", "wait until this machine reaches all others", "SECONDS"),
     "begin-run": Command("...node.job_runs:begin_run", "record that a scheduled job begins a run", "UNIT"),
     "build": Command("...deploy.build:build_from_input", "build the image that standard input describes and holds"),

@@ -16,7 +16,7 @@ from urllib.parse import urlencode, urlsplit
 
 from ..common import protocol
 from ..common.unit.api import NOT_THERE, PREFIX, FleetApi, error_message, path_part
-from .errors import CtlError, UnreachableError
+from .errors import CtlError, ForbiddenError, UnreachableError
 from .wire import Connection, Response, WireError
 
 Json = dict[str, Any]
@@ -47,12 +47,15 @@ class Endpoint:
     """Where the API is: ``unix:///path``, ``http://host:port`` or ``https://host:port``.
 
     ``ca_file`` replaces the system's authorities, ``cert_file`` and ``key_file`` are shown to the
-    server. ``via`` is a local socket that leads to the endpoint (a tunnel).
+    server. ``via`` is a local socket that leads to the endpoint (a tunnel). ``headers`` go with each request.
     """
 
     def __init__(self, url: str, ca_file: str = "", cert_file: str = "", key_file: str = "", via: str = "") -> None:
         self.url = url.split(",")[0].strip()  # as upstream: the first of a list
         self.via = via
+        self.headers: dict[str, str] = {}
+        self.authority = ""
+        """Certificates in PEM form that count in place of the system's, unless there is a ``ca_file``."""
         self.files = {"--ca-file": ca_file, "--cert-file": cert_file, "--key-file": key_file}
         try:
             parts = urlsplit(self.url)
@@ -73,7 +76,7 @@ class Endpoint:
 
     def connection(self, timeout: float | None) -> Connection:
         """A connection that is opened by its first request; without ``timeout`` (seconds) it waits for ever."""
-        return Connection(lambda: self.open_socket(timeout or None), self.host or "localhost")
+        return Connection(lambda: self.open_socket(timeout or None), self.host or "localhost", self.headers)
 
     def open_socket(self, timeout: float | None) -> socket.socket:
         """Return a new connection. Raises OSError, and CtlError for certificates that cannot be used."""
@@ -100,7 +103,9 @@ class Endpoint:
                 if name and not os.path.isfile(name):
                     raise CtlError(f"{flag} names {name}, which is not a file")
             try:
-                context = ssl.create_default_context(cafile=self.files["--ca-file"] or None)
+                context = ssl.create_default_context(
+                    cafile=self.files["--ca-file"] or None, cadata=self.authority or None
+                )
                 if self.files["--cert-file"]:
                     context.load_cert_chain(self.files["--cert-file"], self.files["--key-file"])
             except OSError as exc:  # ssl.SSLError is one
@@ -132,12 +137,14 @@ class Endpoint:
             text = f"cannot find the host {self.host} of --endpoint {where}: {exc.strerror}"
         elif type(exc).__name__ == "SSLCertVerificationError":
             reason = getattr(exc, "verify_message", "") or exc
-            text = f"the certificate of {where} is not trusted ({reason}): check --ca-file"
+            of_key = "the access key is of another cluster, or older than its CA: ask an administrator for a new one"
+            hint = of_key if self.authority else "check --ca-file"
+            text = f"the certificate of {where} is not trusted ({reason}): {hint}"
         elif isinstance(exc, WireError):
             text = f"what answers at {where} is not fleetd: {exc}"
         else:
             text = f"cannot talk to fleetd at {where}: {str(exc) or type(exc).__name__}"
-            if self.scheme == "https" and not self.files["--cert-file"]:
+            if self.scheme == "https" and not (self.files["--cert-file"] or self.authority):
                 text += " (it may want a certificate: --cert-file and --key-file)"
             elif self.via:
                 text += " (fleet has to run there, and you have to be root or in its group: usermod -aG fleet USER)"
@@ -243,7 +250,7 @@ class Client(FleetApi):
         body = self._answer(200, text, missing=False)[1]
         if status in NOT_THERE and not error_message(body):
             return CtlError("this fleetd has no such stream: upgrade the cluster with site.yml")
-        kind = UnreachableError if status == 503 else CtlError
+        kind = {503: UnreachableError, 401: ForbiddenError, 403: ForbiddenError}.get(status, CtlError)
         return kind(error_message(body) or f"fleetd answered {status} without a reason; its log may say why")
 
     def _whole(self, connection: Connection, response: Response, timeout: float | None) -> bytes:

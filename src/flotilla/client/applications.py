@@ -24,7 +24,8 @@ from ..common.releases import (
 )
 from ..common.unit.api import error_message
 from ..common.volumes import MovePlan, MoveRequest, VolumeList, VolumeStatus
-from .errors import CtlError, RejectedError, UnreachableError, VersionError
+from .access import AccessChange, AccessList, AuditEntry, AuditLog
+from .errors import CtlError, ForbiddenError, RejectedError, UnreachableError, VersionError
 from .secrets import SecretChange, SecretExport, SecretInfo, SecretList
 
 T = TypeVar("T")
@@ -118,6 +119,8 @@ class Cluster:
                 raise UnreachableError(f"fleetd cannot do this now: {message or 'it gave no reason'}")
             if status == protocol.REFUSED:
                 raise VersionError(message)
+            if status in (401, 403):
+                raise ForbiddenError(message)
             if status in (400, 413, 422):
                 raise RejectedError(message)
             if status >= 300:
@@ -167,6 +170,19 @@ class Cluster:
         post = Request("POST", f"/applications/{application}/secret-export", codec.encode(SecretExport(passphrase)))
         return _decoded(SecretExport, self._send(post)[0]).vault
 
+    def read_access(self) -> AccessList:
+        return _decoded(AccessList, self._send(Request("GET", "/access"))[0])
+
+    def write_access(self, access: AccessList, dry_run: bool = False) -> AccessChange:
+        """Replace the list that has the same revision. Keys with new names are made."""
+        return _decoded(
+            AccessChange, self._send(Request("PUT", f"/access?dryRun={int(dry_run)}", codec.encode(access)))[0]
+        )
+
+    def read_audit(self, query: Mapping[str, object]) -> Sequence[AuditEntry]:
+        """Return the audit log; ``query`` may have ``application``, ``since`` and ``tail``."""
+        return _decoded(AuditLog, self._send(Request("GET", f"/audit?{urlencode(query)}"))[0]).entries
+
     def label(self, labels: Mapping[str, Sequence[str]]) -> None:
         """Set these keys of metadata to "yes", by the ids of machines."""
         paths = [f"/{machine}/metadata/{key}" for machine, keys in labels.items() for key in keys]
@@ -193,9 +209,9 @@ class Cluster:
         """Note that a person has been told of a release's failure, which ends its notice."""
         self._send(Request("PATCH", f"/applications/{application}/releases/{number}", {"seen": True}))
 
-    def cancel(self, application: str, number: int, reason: str) -> Application:
+    def cancel(self, application: str, number: int, author: str) -> Application:
         """Have the cluster roll back a release that it is deploying or monitoring."""
-        request = Request("PATCH", f"/applications/{application}/releases/{number}", {"cancel": reason})
+        request = Request("PATCH", f"/applications/{application}/releases/{number}", {"cancel": author})
         return _decoded(Application, self._send(request)[0])
 
     def set_states(self, units: Sequence[str], state: str) -> None:

@@ -22,5 +22,9 @@ class RejectedError(CtlError):
     """fleetd has found a request invalid, and has not carried it out."""
 
 
+class ForbiddenError(CtlError):
+    """The client's key is not valid, or its role or the application's grants do not allow a request."""
+
+
 class UsageError(Exception):
     """The command line makes no sense; exit status 2."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
@@ -56,7 +56,10 @@ def local_machine_id() -> str:
 class Session:
     """One run of a command: its options, and what it has learned from the server."""
 
-    def __init__(self, options: Options, is_of_flotilla: bool = False) -> None:
+    def __init__(
+        self, options: Options, is_of_flotilla: bool = False, headers: Mapping[str, str] | None = None
+    ) -> None:
+        self._headers = headers or {}
         self.is_of_flotilla = is_of_flotilla
         """Whether its output is that of ``flotilla``, which speaks of replicas and host names."""
         self.options = options
@@ -88,7 +91,18 @@ class Session:
             self._tunnel = first_tunnel(Ssh.from_options(self.options), self._gates, endpoint)
             self.options.put("tunnel", self._tunnel.host)  # by which other machines are reached, too
             endpoint = Endpoint(text("endpoint"), *files, self._tunnel.path)
+        if text("access-key"):
+            endpoint = self._use_key(endpoint)
+        endpoint.headers.update(self._headers)
         return Client(endpoint, self.options.seconds("request-timeout"), self.options.on("debug"))
+
+    def _use_key(self, endpoint: Endpoint) -> Endpoint:
+        """Return the endpoint with the access key. Unless the user has named one, the key says where that is."""
+        from .access_keys import read_key
+        from .key_endpoint import KeyEndpoint, add_key
+
+        key = read_key(self.options.text("access-key"))
+        return add_key(endpoint, key) if self.options.given & {"endpoint", "tunnel"} else KeyEndpoint(key)
 
     def send(self, requests: Sequence[Request]) -> list[tuple[int, dict[str, Any]]]:
         """Be the transport of :class:`~.applications.Cluster`. A tunnel that has ended is opened anew."""
@@ -102,7 +116,7 @@ class Session:
 
     def open_another(self) -> closing[Session]:
         """Return a session with the same options and a connection of its own, for another thread."""
-        return closing(Session(self.options))
+        return closing(Session(self.options, headers=self._headers))
 
     def mend(self) -> None:
         """For what goes on for long: when the tunnel has ended, the next request opens another one."""

@@ -127,6 +127,7 @@ class BuildImage(StreamCall):
 
     :ivar options: of ``docker build``
     :ivar contexts: like ``secrets`` the names alone, in the order of the archive
+    :ivar grants: for a deployer's build, those of its application; fleetd sets them, whatever the client has sent
     """
 
     name = "build-image"
@@ -134,6 +135,7 @@ class BuildImage(StreamCall):
     options: tuple[str, ...] = ()
     contexts: tuple[str, ...] = ()
     secrets: tuple[str, ...] = ()
+    grants: tuple[str, ...] | None = None
 
 
 @dataclass(frozen=True)

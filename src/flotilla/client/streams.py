@@ -65,7 +65,8 @@ class _WebSocket:
         self.socket = client.endpoint.open_socket(client.timeout or None)
         self.socket.setblocking(False)
         self.is_open, self._status, self._partial = False, 0, b""
-        headers = [(protocol.HEADER.encode(), protocol.OURS.text.encode())]
+        given = {**client.endpoint.headers, protocol.HEADER: protocol.OURS.text}
+        headers = [(name.encode(), value.encode()) for name, value in given.items()]
         self.unsent = self._state.send(wsproto.events.Request("fleetd", f"{PREFIX}/streams", extra_headers=headers))
 
     def close(self) -> None:

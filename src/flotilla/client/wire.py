@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import contextlib
 import socket
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from typing import BinaryIO
 
 _LINE_MAX = 65536
@@ -119,9 +119,11 @@ class Response:
 class Connection:
     """One connection that is opened by its first request and kept for the next ones."""
 
-    def __init__(self, connect: Callable[[], socket.socket], host: str) -> None:
+    def __init__(
+        self, connect: Callable[[], socket.socket], host: str, headers: Mapping[str, str] | None = None
+    ) -> None:
         self._connect = connect
-        self._host = host
+        self._headers = {"Host": host, **(headers or {})}
         self._socket: socket.socket | None = None
         self._file: BinaryIO | None = None
         self._timeout: float | None = 0
@@ -139,7 +141,7 @@ class Connection:
                 self._socket.settimeout(self._timeout)
             self._file = self._socket.makefile("rb")
         assert self._file is not None
-        words = {"Host": self._host, **headers}
+        words = {**self._headers, **headers}
         if body is not None:
             words["Content-Length"] = str(len(body))
         head = f"{method} {path} HTTP/1.1\r\n" + "".join(f"{name}: {value}\r\n" for name, value in words.items())
@@ -157,6 +159,11 @@ class Connection:
         if self._socket is not None:
             with contextlib.suppress(OSError):
                 self._socket.shutdown(socket.SHUT_RDWR)
+
+    def detach(self) -> None:
+        """Leave the socket open for another owner, once an answer has been read."""
+        self._socket = None
+        self.close()
 
     def close(self) -> None:
         if self._file is not None:

@@ -10,7 +10,7 @@ import os
 import re
 from dataclasses import replace
 
-from ..common.image_names import format_kept_name
+from ..common.image_names import format_build_tag
 from ..spec.deployment import Build
 from . import context, options
 from .keys import BUILD_IGNORED, BUILD_OPTIONS, BUILD_REFUSED
@@ -64,7 +64,7 @@ def read(name: str, project: Project, report: Report) -> Build:
         own.refuse(path, f"{error.filename}: {error.strerror}")
     if not build.may_be_published:
         report.errors += own.errors
-    tag = format_kept_name(build.image, f"sources-{project.digests.get(name, 'unknown')}")
+    tag = format_build_tag(build.image, project.digests.get(name, "unknown"), project.model["name"])
     return replace(build, name=tag, errors=own.errors, warnings=own.warnings)
 
 

@@ -97,4 +97,4 @@ def warn_of_visible_variables(section: str, names: t.Iterable[str], report: Repo
     for name, key in (*((name, key) for name in names for key in ("before_move", "dump")), ("verify", "check")):
         if _has_variable(report.source, section, name, key):
             hint = "if one is a password, put it into the service's environment, and write $$NAME here"
-            report.warn(f"{section}.{name}.{key}", f"its variables are visible to all operators: {hint}")
+            report.warn(f"{section}.{name}.{key}", f"its variables are visible to all deployers: {hint}")

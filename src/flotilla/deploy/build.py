@@ -11,8 +11,8 @@ import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from typing import IO
 
 from ..client.api import Client
@@ -20,6 +20,7 @@ from ..client.errors import CtlError, UsageError
 from ..client.session import Session
 from ..client.stream_calls import BuildImage, Target, decode_message
 from ..client.streams import Stream, write_to
+from ..common.image_names import find_builder
 from ..common.layout import OPT, USR
 from ..common.releases import ClusterMachine
 from ..compose.context import FILES, SECRETS, name_dockerfile, name_folder, pack
@@ -55,8 +56,27 @@ require() {
 }"""
 
 
-def build_script(build: Build) -> str:
-    """Return the shell command that builds an image from the archive of ``pack`` on its standard input."""
+# The steps of docker's old builder are containers with the image's labels, and those of podman have the machine's
+# network unless they are told otherwise. Each application gets its own caches.
+_CONFINE = """if [ "$DOCKER_BUILDKIT" = 0 ]; then
+    echo "without BuildKit only an administrator may build" >&2
+    exit 1
+fi
+case $usage in
+*--ignorefile*)
+    export TMPDIR=/var/cache/flotilla/builds/{application}
+    mkdir -p -m 0700 "$TMPDIR"
+    set -- "$@" --network=private
+    ;;
+*) set -- "$@" --build-arg=BUILDKIT_CACHE_MOUNT_NS={application}/ ;;
+esac"""
+
+
+def build_script(build: Build, is_confined: bool = False) -> str:
+    """Return the shell command that builds an image from the archive of ``pack`` on its standard input.
+
+    :param is_confined: whether it is the build of a deployer
+    """
     options = [
         *build.options,
         *(f"--build-context={name}=./{name_folder(build, number)}" for number, name in enumerate(build.contexts, 1)),
@@ -72,6 +92,7 @@ def build_script(build: Build) -> str:
         f'ln -s "$memory/{SECRETS}" .',
         # podman 4.3 does not look for this file by itself
         f"case $usage in *--ignorefile*) set -- --ignorefile={name_dockerfile(build)}.dockerignore ;; esac",
+        *[_CONFINE.format(application=shlex.quote(find_builder(build.name)))] * is_confined,
         f'docker build "$@" {shlex.join(words)}',
     ]
     return shlex.join(["sh", "-c", "\n".join(lines)])
@@ -96,8 +117,8 @@ def _pack(build: Build) -> Iterator[IO[bytes]]:
         yield context
 
 
-def _build_command(build: Build) -> list[str]:
-    return ["sh", "-c", f"{build_script(build)} && {note_script(build)}"]
+def _build_command(build: Build, is_confined: bool = False) -> list[str]:
+    return ["sh", "-c", f"{build_script(build, is_confined)} && {note_script(build)}"]
 
 
 def _check_status(build: Build, status: int) -> None:
@@ -105,17 +126,28 @@ def _check_status(build: Build, status: int) -> None:
         raise CtlError(f"Nothing was changed. The build of {build.image} failed: see the lines above")
 
 
-def run_build(build: Build) -> None:
-    """Build an image on this machine, with the engine's output on standard error. Raises CtlError."""
-    with _pack(build) as context:
-        _check_status(build, subprocess.call(_build_command(build), stdin=context, stdout=sys.stderr))
-
-
 def stream_build(client: Client, build: Build, machine: ClusterMachine) -> None:
     """Build an image on a machine of the cluster, with the engine's output on standard error. Raises CtlError."""
     call = BuildImage(build.name, tuple(build.options), tuple(build.contexts), tuple(build.secrets))
     with _pack(build) as context:
         _check_status(build, Stream(call, Target(machine=machine.id), context.fileno()).run(client, write_to(2)))
+
+
+def _run_confined(build: Build, grants: Sequence[str]) -> int:
+    """Build from the archive on standard input as far as a deployer may, and return the status. Raises CtlError."""
+    from .build_guard import close_metadata, copy_archive
+
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that the rules are removed
+    words = _build_command(build, is_confined=True)
+    with close_metadata(), subprocess.Popen(words, stdin=subprocess.PIPE, start_new_session=True, bufsize=0) as process:
+        assert process.stdin is not None
+        try:
+            with suppress(BrokenPipeError):  # the script has said why it has ended
+                copy_archive(sys.stdin.buffer, process.stdin, build, grants)
+        except BaseException:
+            os.killpg(process.pid, signal.SIGTERM)  # before tar sees the end of its input
+            raise
+    return process.returncode
 
 
 def build_from_input(_session: Session, _arguments: list[str]) -> int:
@@ -128,5 +160,8 @@ def build_from_input(_session: Session, _arguments: list[str]) -> int:
     except ValueError as error:
         raise UsageError(f"the first line of the input describes no build: {error}") from None
     contexts, secrets = dict.fromkeys(call.contexts, ""), dict.fromkeys(call.secrets, "")
-    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-    os.execvp("sh", _build_command(Build(call.tag, "", options=call.options, contexts=contexts, secrets=secrets)))
+    build = Build(call.tag, "", options=call.options, contexts=contexts, secrets=secrets)
+    if call.grants is None:
+        signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+        os.execvp("sh", _build_command(build))
+    return _run_confined(build, call.grants)

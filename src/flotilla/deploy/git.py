@@ -14,7 +14,6 @@ import json
 import os
 import re
 import shutil
-import site
 import socket
 import subprocess
 import time
@@ -24,13 +23,11 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any
 
-from ..client.applications import Cluster
 from ..client.errors import CtlError, UsageError, VersionError
 from ..client.session import Session, tell
 from ..common import protocol
 from ..common.layout import installed
 from ..common.sd_notify import notify
-from .errors import ReleaseFailedError
 
 #: In place of a playbook: the job deploys compose files or a folder of Quadlets itself.
 COMPOSE, QUADLETS = "flotilla.cluster.compose", "flotilla.cluster.quadlets"
@@ -41,7 +38,7 @@ MOST = 500  # characters of one reason
 MOST_TOLD = 1200  # characters of all that is wrong: systemd drops a message of more than 4 KiB
 TASK_SECONDS = 3600  # a task that hangs must not keep the next commit waiting for ever
 _FAILED = re.compile(r"fatal: \[[^\]]*\](?: -> [^:]*)?: (?:FAILED|UNREACHABLE)! => (\{.*\})$")
-_ORIGIN = re.compile(r"Origin: (?:/var/tmp/[^/]+/)?(\S+)")
+_ORIGIN = re.compile(r"Origin: (?:/var/(?:tmp|cache/[^/]+)/[^/]+/)?(\S+)")
 _ERROR = re.compile(r"(?:ERROR! |\[ERROR\]: )(.+)")
 _HINTS = {
     "certificate": "give the server's own authority in git_ca",
@@ -294,17 +291,10 @@ class Deployer:
         variables = json.loads((Path(os.environ["RUNTIME_DIRECTORY"]) / "variables.json").read_text())
         if self._playbook == QUADLETS:
             return self._start_quadlets(variables)
-        site.main()  # fleetctl starts without the distribution's libraries, and compose files need PyYAML
-        from .git_compose import deploy_compose
+        from .git_sandbox import deploy_commit
 
-        try:
-            deploy_compose(Cluster(self._session), variables, self._repository.folder, commit)
-        except VersionError:
-            raise  # not the commit's fault: it stays due
-        except CtlError as error:
-            tell(str(error))
-            return sentence(error.summary if isinstance(error, ReleaseFailedError) else str(error))
-        return ""
+        # VersionError and ForbiddenError are not the commit's fault: it stays due
+        return sentence(deploy_commit(self._session, variables, self._repository.folder, commit))
 
     @property
     def _needs_ansible(self) -> bool:
@@ -394,7 +384,7 @@ def from_git(session: Session, arguments: list[str]) -> int:
         os.environ["ANSIBLE_VAULT_PASSWORD_FILE"] = str(secrets["vault"])
     branch = session.options.text("branch")
     # containers that mount "." get the mode of this folder, so the private one is that above it
-    (checkout := Path(mkdtemp(dir="/var/tmp"), "checkout")).mkdir()
+    (checkout := Path(mkdtemp(dir=os.environ.get("CACHE_DIRECTORY", "/var/tmp")), "checkout")).mkdir()
     repository = Repository(url, branch, checkout, secrets)
     deployer = Deployer(session, repository, playbook, settings, state, given.get("rollback", ""))
     known = deployer.record.reason

@@ -18,7 +18,7 @@ from ..spec.keys import key
 from ..spec.request import Policy
 from .application import Application
 from .apply import Options, apply
-from .build import run_build
+from .build import Builder
 from .errors import RefusedError
 from .follow import Observer
 from .reachability import list_advice
@@ -34,6 +34,7 @@ class JobVariables:
     """The role's specification describes them."""
 
     compose: str = key("")
+    git_role: str = key("", default="deploy", choices=("deploy", "admin"))
     service_application: str = key("")
     service_compose_variables: Mapping[str, object] = key("", default_factory=dict)
     service_list: object = key("", default=())
@@ -66,7 +67,9 @@ def _listed(value: object) -> Sequence[object]:
     return value if isinstance(value, (list, tuple)) else [value]
 
 
-def deploy_compose(cluster: Cluster, variables: Mapping[str, object], folder: Path, commit: str) -> None:
+def deploy_compose(
+    cluster: Cluster, variables: Mapping[str, object], folder: Path, commit: str, builder: Builder | None = None
+) -> None:
     """Deploy, and return when the release's monitoring is over. Raises CtlError."""
     errors: list[str] = []
     given = keys.read(JobVariables, variables, errors)
@@ -92,7 +95,7 @@ def deploy_compose(cluster: Cluster, variables: Mapping[str, object], folder: Pa
         ),
         pull=given.service_pull,
         allow_downtime=given.service_allow_downtime,
-        builder=(lambda build, _machine: run_build(build)) if given.service_builds else None,
+        builder=builder if given.service_builds else None,
         author=f"git job on {socket.gethostname()}",
         commit=commit,
     )

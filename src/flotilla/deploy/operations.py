@@ -116,9 +116,7 @@ def roll_back(cluster: Cluster, state: ClusterState, number: int, options: Optio
     if holder and holder.state == DEPLOYING and not number and not options.dry_run:
         if questions := warn_of_migrations(state, holder.number - 1):
             observer.confirm(questions)
-        history = cluster.cancel(
-            state.application.name, holder.number, f"{options.author or local_author()} has cancelled it"
-        )
+        history = cluster.cancel(state.application.name, holder.number, options.author or local_author())
         status = until_ended(cluster, history, holder.number, observer, wait=False)
         if status and status.state in (DEPLOYED, MONITORING):
             raise RefusedError([f"release {holder.number} has come up meanwhile: run this again to roll it back"])

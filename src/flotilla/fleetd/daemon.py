@@ -26,6 +26,7 @@ from aiohttp import web
 from .. import __version__
 from .. import etcd as e
 from ..common.config import Config, ConfigError, Login, load, logins
+from ..common.network import ALL_ADDRESSES
 from ..common.sd_notify import notify
 from ..common.unit.faults import SYSTEMD, Health
 from ..common.volumes import POOL_FOLDER
@@ -153,7 +154,7 @@ def api_clients(config: Config, tls: ssl.SSLContext | None) -> Callable[[Sequenc
 def server_tls(config: Config) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.verify_mode = ssl.CERT_REQUIRED
+    context.verify_mode = ssl.CERT_OPTIONAL  # a client with an access key has no certificate
     try:
         context.load_cert_chain(config.listen_certfile, config.listen_keyfile)
         context.load_verify_locations(config.listen_cafile)
@@ -161,6 +162,14 @@ def server_tls(config: Config) -> ssl.SSLContext:
         files = f"{config.listen_cafile}, {config.listen_certfile}, {config.listen_keyfile}"
         raise StartError(f"cannot use the TLS files for listen ({files}): {exc}") from None
     return context
+
+
+def name_api_address(config: Config, address: str) -> str:
+    """Return ``HOST:PORT`` at which clients reach the API of the machine with this address; "" if it is closed."""
+    if not config.listen:
+        return ""
+    host = address if config.listen[0] in ALL_ADDRESSES else config.listen[0]
+    return f"{f'[{host}]' if ':' in host else host}:{config.listen[1]}"
 
 
 def check(config: Config) -> None:
@@ -237,6 +246,7 @@ class Daemon:
             booted=booted(),
             name=socket.gethostname(),
             stream_certificate=identity.certificate,
+            api_address=name_api_address(config, address),
         )
         self.registry = Registry(self._etcd_as(users["api"]), keys)
         self.systemd = Systemd(
@@ -438,6 +448,7 @@ class Daemon:
             notices=lambda: self.notifier.notices,
             files=self.files,
             here=ThisMachine(self.job_runs, self.notifier),
+            authority=self.config.listen_cafile,
         )
         runner = make_runner(app)
         await runner.setup()

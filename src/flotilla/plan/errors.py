@@ -12,6 +12,10 @@ class PlanError(Exception):
     """No release can be planned; each argument is a sentence that says why."""
 
 
+class DeniedError(Exception):
+    """A deployer asks for more than an application is granted; the text says what, and who may grant it."""
+
+
 @dataclass(frozen=True)
 class Conflict:
     """Something that a release wants and another application owns, and where the description asks for it.

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from ..common.network import NO_NETWORK, ApplicationNetwork, Route
+from ..common.network import NO_NETWORK, ApplicationNetwork, Route, derive_lease_tag
 from ..common.releases import ClusterState, Release, ReleaseUnit, StoredUnit, certificates_group
 from ..common.unit.name import expand
 from . import ports, sharing
@@ -96,6 +96,9 @@ def _compare(
     shorter, longer = sorted((state.application.name, other.application), key=len)
     if longer == certificates_group(shorter):
         text = f"the applications {shorter} and {longer} would share their files: give this one another name"
+        yield Conflict(text, "")
+    if derive_lease_tag(shorter) == derive_lease_tag(longer) and any(one.etcd for one in release.network.services):
+        text = f"the applications {shorter} and {longer} would share their leases in etcd: give this one another name"
         yield Conflict(text, "")
     yield from _find_name_conflicts(release, other)
     yield from ports.find_conflicts(release, other.application, other.units, other.routes)

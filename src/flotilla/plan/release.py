@@ -59,6 +59,7 @@ _SHOWN_AS = {
     "environment_files": "environment",
     "is_global": "global",
     "affinity": "",
+    "file_groups": "",
     "compose_config": "",
     "placed_files": "files",
     "project_files": "files",

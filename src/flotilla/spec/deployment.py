@@ -93,7 +93,7 @@ class Deployment:
     def to_json(self) -> str:
         """Return it as a release stores it: without what the cluster keeps in encrypted files, and without builds.
 
-        It still has commands and variables, as units do. The API shows it to operators, and not to viewers.
+        It still has commands and variables, as units do. The API shows it to deployers, and not to viewers.
         """
         services = [replace(one, files=(), secret_environment={}) for one in self.services]
         proxies = [

@@ -398,6 +398,8 @@ def _acme_errors(proxy: Proxy) -> list[str]:
         return []
     if not proxy.acme.email:
         return ["tls: true needs acme with email, the address to which the authority writes"]
+    if "/" in proxy.acme.email:  # lego names a folder after it
+        return [f'acme.email is "{proxy.acme.email}": give an address without "/"']
     return [
         f'acme.{key} is "{value}": allowed is one word without quotes, "%", "$" and backslashes'
         for key, given in sorted(vars(proxy.acme).items())

@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from ..common import codec
 from ..common.unit.records import FILES
@@ -47,6 +47,7 @@ class ReplicaSpec:
     :ivar needs_health_check: whether an image without one is an error
     :ivar is_job: whether it runs to completion; each run gets a new container
     :ivar namespaces: those that it shares with the container of the unit ``namespace_unit``: network, pid, ipc
+    :ivar file_groups: the groups of the cluster's files that it may get; its reader adds that of its application
     """
 
     service: str
@@ -63,6 +64,7 @@ class ReplicaSpec:
     is_job: bool = False
     namespaces: Sequence[str] = ()
     namespace_unit: str = ""
+    file_groups: Sequence[str] = ()
 
     @property
     def network_mode(self) -> str:
@@ -70,12 +72,21 @@ class ReplicaSpec:
         return classify_network(self.config, "network" in self.namespaces)
 
     @property
-    def cluster_files(self) -> list[str]:
-        """The paths of the cluster's files that it needs on its machine."""
+    def paths(self) -> list[str]:
+        """The paths on its machine that it reads or mounts."""
         paths = [*self.config.env_file, *(one.source for one in self.config.volumes)]
         paths += [part for file in self.files for part in file.parts]
         paths += [part for files in self.project_files for part in files.parts]
-        return [path for path in dict.fromkeys(paths) if path.startswith(f"{FILES}/")]
+        return [path for path in dict.fromkeys(paths) if path.startswith("/")]
+
+    @property
+    def cluster_files(self) -> list[str]:
+        """The paths of the cluster's files that it needs on its machine."""
+        return [path for path in self.paths if path.startswith(f"{FILES}/")]
+
+    def belonging_to(self, application: str) -> ReplicaSpec:
+        """Return the spec with the right to the files of its application."""
+        return replace(self, file_groups=(*self.file_groups, application))
 
     def to_json(self) -> str:
         return json.dumps(codec.encode(self), sort_keys=True)

@@ -93,7 +93,8 @@ def fill(deployment: Deployment, values: Mapping[str, str]) -> Deployment:
     def fill_entry(entry: Entry) -> Entry:
         return replace(entry, content=encode_content(change(_read_text(entry)).encode("utf-8", "surrogateescape")))
 
-    backup = deployment.backup and replace(deployment.backup, target=fill_location(deployment.backup.target, values))
+    if backup := deployment.backup:  # each text once, as a value may look like a placeholder
+        backup = replace(map_texts(backup, change), target=fill_location(backup.target, values))
     return replace(
         deployment,
         services=[*map(fill_service, deployment.services)],
@@ -102,7 +103,7 @@ def fill(deployment: Deployment, values: Mapping[str, str]) -> Deployment:
             for one in deployment.proxies
         ],
         trees={name: [*map(fill_entry, tree)] if name in given else tree for name, tree in deployment.trees.items()},
-        backup=map_texts(backup, change),
+        backup=backup,
     )
 
 

@@ -187,7 +187,7 @@ class Service:
         guard=True,
     )
     environment: Mapping[str, object] = key(
-        "Environment variables. Operators can read them in releases; passwords belong in C(secret_environment). Write"
+        "Environment variables. Deployers can read them in releases; passwords belong in C(secret_environment). Write"
         ' V("true") and V("") in quotes, or YAML does not read them as strings.',
         default_factory=dict,
     )
@@ -349,6 +349,8 @@ class Service:
     """Whether it mounts data of a service with ``constraints.single``, and so is fenced with that."""
     standby_seconds: int = 0
     """The shortest ``standby`` of its deployment, if it has ``data``."""
+    file_groups: Sequence[str] = ()
+    """The groups of the cluster's files that its containers may get, beside that of its application."""
     pinned_image: str = ""
     """The digest or id that its containers run; "" if they run ``image`` by its name."""
 

@@ -32,6 +32,7 @@ from .inspection import (
     JOINS_LABEL,
     LEASE_LABEL,
     NAME_LABEL,
+    OWN_LABELS,
     REPLICA_SERVICE_LABEL,
     RUN_LABEL,
     UNIT_LABEL,
@@ -80,9 +81,9 @@ class Wanted:
 
 
 def read_spec(path: str) -> ReplicaSpec:
-    """Return the spec in a file. Raises OSError."""
+    """Return the spec in a file of the cluster, whose group is its application. Raises OSError."""
     try:
-        return ReplicaSpec.from_json(Path(path).read_text("utf-8"))
+        return ReplicaSpec.from_json(Path(path).read_text("utf-8")).belonging_to(Path(path).parent.name)
     except ValueError as error:
         raise OSError(f"cannot use the spec {path}: {error}") from None
 
@@ -217,7 +218,8 @@ class Factory:
         by_target = {one.target: resolve.relabel(one) for one in (*of_network, *mounts)}
         config = replace(
             merge_configs(joined, own),
-            labels={**own.labels, **joined.labels, "flotilla": ""},
+            # an image can bring any labels, and only a label of the container replaces one
+            labels={**dict.fromkeys(OWN_LABELS, ""), **own.labels, **joined.labels, "flotilla": ""},
             volumes=list(by_target.values()),
             dns=joined.dns or own.dns,  # the cluster's resolver asks the service's servers
         )

@@ -24,6 +24,11 @@ JOINS_LABEL = "flotilla.joins"
 RUN_LABEL = "flotilla.run"
 #: A replica's service. docker writes it to the journal as ``journal.SERVICE_FIELD``.
 REPLICA_SERVICE_LABEL = "flotilla.service"
+#: All that say whose a container is. None of them comes from its spec or its image; an empty one counts as missing.
+OWN_LABELS = (
+    *(LEASE_LABEL, SERVICE_LABEL, UNIT_LABEL, NAME_LABEL, DIGEST_LABEL, JOINS_LABEL, RUN_LABEL),
+    *(REPLICA_SERVICE_LABEL, UNIT_FIELD),
+)
 
 
 class Mounted(NamedTuple):
@@ -118,7 +123,7 @@ def _parse(known: Mapping[str, Any]) -> Inspection:
     return Inspection(
         id=known["Id"],
         name=known["Name"].lstrip("/"),
-        labels={key: value for key, value in labels if key.startswith(("flotilla", UNIT_FIELD))},
+        labels={key: value for key, value in labels if key.startswith(("flotilla", UNIT_FIELD)) and value},
         pid=int(state.get("Pid") or 0) if is_alive else 0,
         is_paused=bool(state.get("Paused")),
         exit_code=int(state.get("ExitCode") or 0),

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import posixpath
 import re
 import socket
 from dataclasses import replace
@@ -16,12 +17,13 @@ from typing import Any
 from ..common.journal import UNIT_FIELD
 from ..common.layout import RUNTIME, installed
 from ..common.unit.name import expand, instance_of
+from ..common.unit.records import FILES
 from ..fleetd.host.docker_api import is_podman
 from ..spec.container import ContainerConfig, Mount, map_texts
 from ..spec.replica import SECRET_PREFIX, ReplicaSpec, reveal_secrets
 from . import files, host, volume_parts
 from .engine import Engine
-from .inspection import REPLICA_SERVICE_LABEL
+from .inspection import OWN_LABELS, REPLICA_SERVICE_LABEL
 
 DAEMON_SETTINGS, CLIENT_SETTINGS = "/etc/docker/daemon.json", "/root/.docker/config.json"
 # systemd makes it for a docker that was started without a limit on its lines. With one, a container that says much
@@ -54,17 +56,30 @@ def _expand_specifiers(text: str, unit: str, machine: str) -> str:
     return re.sub("%.", find_value, text)
 
 
+def _check_files(spec: ReplicaSpec) -> None:
+    """Raise OSError if a spec names a file of the cluster that belongs to another application."""
+    for path in (posixpath.normpath(f"/{one.lstrip('/')}") for one in spec.paths):
+        if path.startswith(f"{FILES}/") and path.removeprefix(f"{FILES}/").partition("/")[0] not in spec.file_groups:
+            raise OSError(f"{path} is a file of another application: have an administrator deploy this one")
+
+
 def resolve_texts(spec: ReplicaSpec, unit: str, machine: str) -> ReplicaSpec:
     """Return a spec with specifiers and secrets filled in, and with the variables of its files. Raises OSError."""
     expanded = map_texts(spec, lambda text: _expand_specifiers(text, unit, machine))
     spec = replace(expanded, project_files=spec.project_files)  # a percent sign in their paths is literal
+    _check_files(spec)
     variables: dict[str, str] = {}
     for path in spec.config.env_file:
         variables |= parse_variables(_read_text(path, "environment_files"))
     config = map_texts(spec.config, lambda text: reveal_secrets(text, variables))
     plain = {name: value for name, value in variables.items() if not name.startswith(SECRET_PREFIX)}
     hostname = config.hostname and spec.hostnames.get(instance_of(unit), config.hostname)[:64]  # the kernel's limit
-    return replace(spec, config=replace(config, environment={**plain, **config.environment}, hostname=hostname))
+    labels = {key: value for key, value in config.labels.items() if key not in OWN_LABELS}
+    config = replace(config, environment={**plain, **config.environment}, hostname=hostname, labels=labels)
+    _check_files(spec := replace(spec, config=config))  # a secret may have changed a path
+    if any(":" in one.target for one in config.mounts if not one.source):  # podman would take it for SOURCE:TARGET
+        raise OSError('the path of a volume without a name, or of a tmpfs, has a ":": choose another')
+    return replace(spec, file_groups=())
 
 
 def _read_settings(path: str) -> dict[str, Any]:

@@ -12,6 +12,7 @@ import pathlib
 import stat
 import tarfile
 import typing as t
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -20,7 +21,7 @@ from flotilla.compose import builds
 from flotilla.compose.context import pack
 from flotilla.compose.report import Project, Report
 from flotilla.compose.source import Source
-from flotilla.deploy.build import run_build
+from flotilla.deploy.build import stream_build
 
 
 def packed(folder: pathlib.Path, **more: t.Any) -> list[str]:
@@ -103,4 +104,4 @@ def test_an_invalid_pattern_is_named(tmp_path: pathlib.Path) -> None:
 
 def test_sources_that_have_gone_before_the_build_are_named(tmp_path: pathlib.Path) -> None:
     with pytest.raises(CtlError, match=r"sources of web cannot be packed.*Dockerfile"):
-        run_build(builds.Build("a", str(tmp_path), image="web"))
+        stream_build(MagicMock(), builds.Build("a", str(tmp_path), image="web"), MagicMock())

@@ -53,7 +53,7 @@ def engine_gets(planned: Planned, service: str, root: Path) -> ContainerConfig:
         path = Path(f"{root}{FILES}/{file['name']}@{VERSION}")
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(file["content"])
-    return resolve.resolve_texts(planned.specs[service], f"{service}@1.service", "machine").config
+    return resolve.resolve_texts(planned.specs[service].belonging_to("shop"), f"{service}@1.service", "machine").config
 
 
 def test_values_of_variables_are_in_no_release_and_reach_the_engine(files: Files, root: Path) -> None:

@@ -26,7 +26,7 @@ from support.wait import wait
 
 from flotilla.common.unit.option import UnitOption
 from flotilla.fleetd.api import answers, app, handlers, streams
-from flotilla.fleetd.api.access import Role, client_of
+from flotilla.fleetd.api.access import Client, Role, client_of
 from flotilla.fleetd.api.connections import Connections
 from flotilla.fleetd.api.registry import Event
 from flotilla.fleetd.cluster.model import JobState, Target, Unit, UnitState
@@ -468,14 +468,14 @@ class TlsTransport(asyncio.Transport):
 def test_the_subject_of_a_certificate_is_logged() -> None:
     client = client_of(TlsTransport('a"b'))
     subject = 'subject="commonName=core-01,organizationName=a\\"b" address=10.0.0.1'
-    assert client == (Role.NOBODY, False, subject, False)
+    assert client == Client(Role.NOBODY, False, "certificate core-01", subject, "10.0.0.1")
 
 
 @pytest.mark.parametrize(
     ("organization", "target", "status"),
     [
-        ("fleet:viewer", "PUT /fleet/v1/units/a.service", 403),
-        ("fleet:operator", "PUT /fleet/v1/units/a.service", 201),
+        ("fleet:view", "PUT /fleet/v1/units/a.service", 403),
+        ("fleet:admin", "PUT /fleet/v1/units/a.service", 201),
         ("fleet:admin", "POST /fleet/v1/announcements?service=a&unit=a.service&port=1", 403),
     ],
 )

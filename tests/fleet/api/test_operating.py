@@ -15,7 +15,7 @@ from memory_store import MACHINES, MemoryStore
 from support.wait import wait
 
 from flotilla.common.unit.option import UnitOption
-from flotilla.fleetd.api.access import Role, needed, role_of
+from flotilla.fleetd.api.access import Role, role_of
 from flotilla.fleetd.cluster.model import Target, Unit
 from flotilla.fleetd.cluster.remote_exec import Answer, Request
 from flotilla.fleetd.engine.rebalance import Move
@@ -153,8 +153,10 @@ def certificate(*organizations: str) -> dict[str, object]:
     ("organizations", "role"),
     [
         ((), Role.NOBODY),
-        (("fleet:viewer",), Role.VIEWER),
-        (("fleet:operator", "fleet:viewer"), Role.OPERATOR),
+        (("fleet:view",), Role.VIEW),
+        (("fleet:admin", "fleet:view"), Role.ADMIN),
+        (("fleet:deploy",), Role.NOBODY),
+        (("fleet:operator",), Role.NOBODY),
         (("fleet:admin",), Role.ADMIN),
         (("admin",), Role.NOBODY),
         (("fleet:root",), Role.NOBODY),
@@ -169,22 +171,3 @@ def test_roles_of_certificates(organizations: tuple[str, ...], role: Role) -> No
 def test_no_certificate_is_nobody() -> None:
     assert role_of(None) is Role.NOBODY
     assert role_of({}) is Role.NOBODY
-
-
-@pytest.mark.parametrize(
-    ("method", "resource", "role"),
-    [
-        ("GET", "units", Role.VIEWER),
-        ("GET", "journal", Role.OPERATOR),
-        ("GET", "anything", Role.OPERATOR),
-        ("PUT", "unit", Role.OPERATOR),
-        ("DELETE", "unit", Role.OPERATOR),
-        ("POST", "restart", Role.OPERATOR),
-        ("PATCH", "machines", Role.ADMIN),
-        ("POST", "drain", Role.ADMIN),
-        ("POST", "rebalance", Role.ADMIN),
-        ("BREW", "anything", Role.ADMIN),
-    ],
-)
-def test_what_needs_which_role(method: str, resource: str, role: Role) -> None:
-    assert needed(method, resource) is role

@@ -24,10 +24,10 @@ import dns.update
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from network_views import API, BLOG, DB, SETTINGS, WEB, replica, view
+from network_views import API, APPLICATIONS, BLOG, DB, SETTINGS, WEB, replica, view
 from support.etcd import free_port
 
-from flotilla.common.network import Endpoint
+from flotilla.common.network import ApplicationNetwork, Endpoint
 from flotilla.supervisor.network import queries, resolver
 from flotilla.supervisor.network.view import View
 
@@ -139,6 +139,13 @@ def with_section(section: str) -> bytes:
     message = dns.message.make_query("example.org", "A")
     getattr(message, section).append(dns.rrset.from_text("example.com.", 0, "IN", "A", "192.0.2.1"))
     return message.to_wire()
+
+
+def test_a_service_asks_no_server_that_it_may_not_connect_to() -> None:
+    api, db = map(SETTINGS.service_address, (257, 258))
+    blog = replace(APPLICATIONS["blog"].services[0], dns=(db, DB.address, api, "192.0.2.53"))
+    seen = view(applications={**APPLICATIONS, "blog": ApplicationNetwork((blog,))})
+    assert resolver.answer(seen, BLOG.address, dns.message.make_query("example.org", "A")) == [api, "192.0.2.53"]
 
 
 NO_PLAIN_QUERIES = {

@@ -13,6 +13,7 @@ import re
 import shlex
 from pathlib import Path
 
+from ...client.access_keys import is_key
 from ...client.errors import CtlError, UsageError
 from ...client.flags import Flag, Options, variable_of
 from ...client.session import Session, out
@@ -67,6 +68,8 @@ def settings(cluster: str) -> dict[str, str]:
             words = [line, line]
         name, equals, value = words[0].partition("=") if words else ("", "", "")
         if words and (len(words) > 1 or not equals or name not in _KEPT):
+            if is_key(line):
+                raise CtlError(f"{path} is an access key: give it with --access-key")
             raise CtlError(
                 f"line {number} of {path} is {line.strip()!r}, not one of {', '.join(_KEPT)} with = and a value"
             )
@@ -87,15 +90,20 @@ def text_of(options: Options) -> str:
 
 def _value(flag: Flag, options: Options) -> str:
     text = options.text(flag.name)
-    if flag.completes == "file":
+    if flag.completes == "file" and not (flag.name == "access-key" and is_key(text)):
         return os.path.abspath(os.path.expanduser(text))
     return text.lower() if isinstance(flag.default, bool) else text
+
+
+def _describe_way(variables: dict[str, str]) -> str:
+    by_key = "an access key" if "FLEETCTL_ACCESS_KEY" in variables else "-"
+    return variables.get("FLEETCTL_TUNNEL") or variables.get("FLEETCTL_ENDPOINT", by_key)
 
 
 def cluster(session: Session, arguments: list[str]) -> int:
     if not arguments:
         rows = [
-            [name, variables.get("FLEETCTL_TUNNEL") or variables.get("FLEETCTL_ENDPOINT", "-"), _path(name)]
+            [name, _describe_way(variables), _path(name)]
             for name, variables in ((name, settings(name)) for name in names())
         ]
         out(render([["CLUSTER", "THROUGH", "FILE"], *rows]).rstrip("\n"))
@@ -107,14 +115,16 @@ def cluster(session: Session, arguments: list[str]) -> int:
 
 def _add(session: Session, name: str) -> int:
     """Nothing is written that does not work."""
-    if not session.options.given & {"endpoint", "tunnel"}:
-        raise UsageError("say how to reach the cluster: --tunnel=HOST over ssh, or --endpoint=https://HOST:PORT")
+    if not session.options.given & {"endpoint", "tunnel", "access-key"}:
+        raise UsageError(
+            "say how to reach the cluster: --tunnel=HOST over ssh, --access-key=FILE, or --endpoint=https://HOST:PORT"
+        )
     text = text_of(session.options)
     machines = len(session.client.machines())
     path = _path(name)
     try:
         os.makedirs(os.path.dirname(path), mode=0o700, exist_ok=True)
-        write_atomic(Path(path), text)
+        write_atomic(Path(path), text, 0o600 if "access-key" in session.options.given else 0o644)
     except OSError as exc:
         raise CtlError(f"cannot write {path}: {exc.strerror}") from None
     out(f"Cluster {name} has {machines} machine{'s' * (machines != 1)}: fleetctl --cluster={name} list-machines")

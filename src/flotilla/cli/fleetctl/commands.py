@@ -15,6 +15,7 @@ ENVIRONMENT = "FLEETCTL_"  # what the names of variables with flags of all comma
 GLOBAL_FLAGS = (
     Flag("cluster", "", "the cluster, by its name in 'fleetctl cluster', or a file like those", completes="cluster"),
     Flag("endpoint", "unix:///var/run/fleet.sock", "where fleetd is: unix:///PATH or https://HOST:PORT"),
+    Flag("access-key", "", "a key from 'flotilla access add', or a file with one", completes="file"),
     Flag("ca-file", "", "CA certificate of an https endpoint (default: the system's)", completes="file"),
     Flag("cert-file", "", "certificate to show to an https endpoint", completes="file"),
     Flag("key-file", "", "key of that certificate", completes="file"),

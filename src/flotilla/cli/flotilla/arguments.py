@@ -17,7 +17,7 @@ from ..fleetctl.commands import GLOBAL_FLAGS
 
 #: The flags that say how to reach the cluster. They are fleetctl's, as are their variables and named clusters.
 CONNECTION_FLAGS = tuple(flag for flag in GLOBAL_FLAGS if not flag.hidden and flag.name not in ("help", "version"))
-_SHOWN_FLAGS = ("cluster", "tunnel", "endpoint")
+_SHOWN_FLAGS = ("cluster", "access-key", "tunnel", "endpoint")
 
 _EXAMPLES = """\
 examples:
@@ -260,6 +260,41 @@ def _add_secret(parent: argparse.ArgumentParser) -> None:
     verb("export", "ask for a passphrase, and print all values as a file of Ansible Vault", "export >secrets.yml")
 
 
+def _add_access(parent: argparse.ArgumentParser) -> None:
+    verbs = parent.add_subparsers(title="commands", metavar="COMMAND", dest="access_verb", required=True)
+
+    def verb(name: str, text: str, example: str) -> argparse.ArgumentParser:
+        return _add_verb(verbs, name, f"access:{name}_command", text, f"access {example}")
+
+    add = verb("add", "make a key, and print it once", "add ci --app staging --role deploy >ci.key")
+    add.add_argument("name", metavar="NAME")
+    add.add_argument("--role", choices=("view", "deploy", "admin"), required=True)
+    add.add_argument(
+        "--app", action="append", default=[], metavar="PATTERN", help="a name, or such as 'pr-*'; repeatable"
+    )
+    add.add_argument("--for", dest="lifetime", default="90d", metavar="DURATION", help="until it expires (90d)")
+    add.add_argument("--grant", action="append", default=[], help="as 'access grant' does, for these applications")
+    _add_format(verb("ls", "list the keys, grants and limits", "ls"))
+    verb("rm", "remove keys, and end their streams", "rm ci").add_argument("names", nargs="+", metavar="NAME")
+    grant = verb(
+        "grant", "let the deployers of an application use more", "grant staging host=staging.example port=5432"
+    )
+    grant.add_argument("--remove", action="store_true", help="take these grants back")
+    limit = verb("limit", "limit what each of some applications may take", "limit 'pr-*' memory=1g cpus=1 replicas=5")
+    for own, name, text in (
+        (grant, "GRANT", "a refused deployment names those that it needs"),
+        (limit, "NAME=VALUE", "memory, cpus, replicas, or how many applications; 0 for no limit"),
+    ):
+        own.add_argument("application", metavar="APPLICATION", help="a name, or a pattern such as 'pr-*'")
+        own.add_argument("words", nargs="+", metavar=name, help=text)
+
+
+def _add_audit(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("-n", "--tail", type=count, default=100, metavar="N", help="the last entries (100); 0 for all")
+    parser.add_argument("--since", default="", metavar="TIME", help="such as 10m, today or 14:30")
+    _add_format(parser)
+
+
 def _add_services(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("services", nargs="*", metavar="SERVICE", help="default: all")
 
@@ -415,6 +450,8 @@ _VERBS = (
     _Verb("port web 8000", "show", "print the address at which a port of a service is published", _add_port),
     _Verb("stats web", "show", "show what services take, and how they answer", _add_services, _add_stats),
     _Verb("status", "show", "show machines, applications, and what needs attention", _add_format),
+    _Verb("access ls", "access", "give keys to colleagues and CI, and grant and limit applications", _add_access),
+    _Verb("audit -p shop", "access", "list who has done what, and who was refused", _add_audit),
     _Verb("drain node-2", "cluster", "move all replicas and volumes off machines, until undrain", _add_drain),
     _Verb("undrain node-2", "cluster", "use drained machines again", _add_machines),
     _Verb("notify --test", "cluster", "try whether alarms and the heartbeat arrive", _add_notify),

@@ -9,7 +9,7 @@ Where it differs from upstream on purpose is listed in ``tests/fleet/test_contra
 ``/machines/ID/drain``, ``usage`` and ``volumes``, ``/rebalance``, ``/announcements``, ``/notices``, ``/files``,
 ``/backups``, ``/inventory``, ``/operations``, ``/streams``, ``/overview``, ``/job-runs``, ``/test-alarm``,
 ``/applications``, ``/images``, ``/machine-requests``, ``/volumes``, ``/volume-moves``,
-``/version``, and roles over TCP. ``GET /records`` is for the page of ``fleetctl web``.
+``/version``, ``/access``, ``/audit``, and roles. ``GET /records`` is for the page of ``fleetctl web``.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from ... import __version__
 from ...common import protocol
 from ...common.unit.name import quote
 from ...etcd import EtcdError
+from ...plan.errors import DeniedError
 from ..cluster.files import FileStore
 from ..cluster.model import RecordError
 from ..cluster.services import ServiceRegistry
@@ -35,11 +36,13 @@ from ..host import supervisor_client
 from ..runtime.metrics import CONTENT_TYPE as METRICS_TYPE
 from ..runtime.metrics import Metrics
 from . import viewer
-from .access import NO_TLS, ORGANIZATION, Role, needed
+from .access import Role
+from .access_list import AccessHandlers
 from .answers import ApiError, json_answer
 from .applications import Applications
 from .connections import CONNECTION, Connections, Listener
 from .files import Files
+from .guard import WRITES, Guard, check_rule
 from .handlers import BODY_MAX, Handlers
 from .logs import Logs
 from .overview import Overviews
@@ -51,13 +54,11 @@ from .volumes import Volumes
 from .websockets import WebSockets
 
 log = logging.getLogger(__name__)
-audit = logging.getLogger("flotilla.audit")
 
 PREFIXES = ("/fleet/v1", "/v1-alpha")
 TOKEN_LIMIT = 100  # items on a page
 LINE_MAX = 16 * 1024  # bytes of a request line or a header: a name of 256 bytes, escaped, is 768
 SERVER = f"fleetd/{__version__}"
-_WRITES = (hdrs.METH_PUT, hdrs.METH_DELETE, hdrs.METH_PATCH, hdrs.METH_POST)
 #: Paths whose bodies change with the protocol. All others stay as they are, for clients of any version.
 _BY_PROTOCOL = (
     "/applications",
@@ -67,30 +68,18 @@ _BY_PROTOCOL = (
     "/inventory",
     "/backups",
     "/operations",
+    "/access",
 )
-_METHODS = (*_WRITES, hdrs.METH_GET, hdrs.METH_HEAD, hdrs.METH_OPTIONS)
+_METHODS = (*WRITES, hdrs.METH_GET, hdrs.METH_HEAD, hdrs.METH_OPTIONS)
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
-
-
-def _check_role(request: web.Request, resource: str) -> None:
-    """Refuse what the client's role does not allow."""
-    client, wanted = CONNECTION.get().client, needed(request.method, resource)
-    if client.plain:
-        raise ApiError(403, NO_TLS)
-    if client.role < wanted:
-        raise ApiError(
-            403,
-            f"{request.method} of {resource} needs the role {wanted.name.lower()}, the client's certificate has "
-            f"{client.role.name.lower()}: its organization (O) must be {ORGANIZATION}{wanted.name.lower()}",
-        )
 
 
 def _check_protocol(request: web.Request) -> None:
     """Refuse a client of another protocol. One that tells none, such as curl, may read."""
     told = request.headers.get(protocol.HEADER, "")
     problem = protocol.judge_client(protocol.Version.parse(told), protocol.OURS)
-    if problem and (told or request.method in _WRITES):
+    if problem and (told or request.method in WRITES):
         raise ApiError(protocol.REFUSED, problem)
 
 
@@ -108,12 +97,12 @@ def _resource(name: str, refusal: tuple[int, str] | None = None, **methods: Hand
         handler = methods.get(request.method)
         if handler is None:
             raise ApiError(status, text)
-        _check_role(request, name)
+        check_rule(request, name)
         if request.path.removeprefix(PREFIXES[0]).removeprefix(PREFIXES[1]).startswith(_BY_PROTOCOL):
             _check_protocol(request)
         response = await handler(request)
         # a stream has been sent by now, and was restricted line by line
-        if CONNECTION.get().client.role is Role.VIEWER and isinstance(response, web.Response):
+        if CONNECTION.get().client.role is Role.VIEW and isinstance(response, web.Response):
             response.body = viewer.restrict(name, cast(bytes, response.body))
         return response
 
@@ -124,12 +113,15 @@ async def _nothing(_request: web.Request) -> web.Response:
     raise ApiError(405)
 
 
-async def _answer(request: web.Request, handler: Handler) -> tuple[web.StreamResponse, str]:
+async def _answer(request: web.Request, handler: Handler, guard: Guard) -> tuple[web.StreamResponse, str]:
     """The handler's answer, or the error that it ended with and its message."""
     try:
-        return await handler(request), ""
+        async with guard.authenticate(request):
+            return await handler(request), ""
     except ApiError as exc:
         status, message = exc.status, exc.message
+    except DeniedError as exc:
+        status, message = 403, str(exc)
     except (EtcdError, RecordError) as exc:
         status, message = 503, str(exc)
     except web.HTTPException as exc:
@@ -137,9 +129,13 @@ async def _answer(request: web.Request, handler: Handler) -> tuple[web.StreamRes
     except Exception:
         log.exception("cannot answer %s %s", request.method, quote(request.path))
         status, message = 500, ""
-    if status >= 500 and CONNECTION.get().client.role is Role.VIEWER:  # it may quote a record or a program
+    role = CONNECTION.get().client.role
+    if status >= 500 and role <= Role.VIEW:  # it may quote a record or a program
         message = f"the cluster cannot answer now {viewer.HIDDEN}"
-    return json_answer({"error": {"code": status, "message": message}}, status), message
+    response = json_answer({"error": {"code": status, "message": message}}, status)
+    if role is Role.NOBODY:  # also if its key cannot be checked here: it then turns to another machine
+        response.force_close()
+    return response, message
 
 
 async def _on_prepare(_request: web.Request, response: web.StreamResponse) -> None:
@@ -150,7 +146,13 @@ async def _on_prepare(_request: web.Request, response: web.StreamResponse) -> No
 
 
 def _routes(
-    units: Handlers, streams: Streams, files: Files, apps: Applications, volumes: Volumes, here: ThisMachine
+    units: Handlers,
+    streams: Streams,
+    files: Files,
+    apps: Applications,
+    volumes: Volumes,
+    here: ThisMachine,
+    access: AccessHandlers,
 ) -> dict[str, Handler]:
     logs, sockets = Logs(units.registry, apps, streams.hub), WebSockets(units.registry, apps)
     secrets, overviews = SecretHandlers(apps), Overviews(units.registry, apps)
@@ -175,7 +177,7 @@ def _routes(
         "/files": _resource("files", GET=files.list, PUT=files.put, POST=files.reencrypt, DELETE=files.delete),
         "/applications": _resource("applications", GET=apps.list),
         "/applications/{name}": _resource("application", GET=apps.get_state),
-        "/applications/{name}/files": _resource("files", PUT=apps.put_files),
+        "/applications/{name}/files": _resource("application-files", PUT=apps.put_files),
         "/applications/{name}/logs": _resource("logs", GET=logs.get),
         "/applications/{name}/secrets": _resource("secrets", GET=secrets.get, PATCH=secrets.patch),
         "/applications/{name}/secret-export": _resource("secret-export", POST=secrets.post_export),
@@ -186,6 +188,8 @@ def _routes(
         "/machine-requests": _resource("machine-requests", POST=apps.post_machine_request),
         "/volumes": _resource("volume", GET=volumes.list, PUT=volumes.put, DELETE=volumes.delete),
         "/volume-moves": _resource("volume-moves", POST=volumes.post_move, DELETE=volumes.delete_move),
+        "/access": _resource("access", GET=access.get, PUT=access.put),
+        "/audit": _resource("audit", GET=access.get_audit),
         "/version": _resource("version", GET=_get_version),
         "/backups": _resource("backups", GET=volumes.list_backups),
         "/inventory": _resource("inventory", POST=volumes.post_inventory),
@@ -212,11 +216,13 @@ def make_app(
     notices: Callable[[], Sequence[Notice]] = tuple,
     files: FileStore | None = None,
     here: ThisMachine | None = None,
+    authority: str = "",
 ) -> web.Application:
     """The API over ``registry`` as an aiohttp application.
 
     ``token_limit`` is the number of items on a page, 1 to 65535. ``metrics`` are shown at ``/metrics`` beside those of
     the API itself; the caller may declare its own there. ``notices`` gives what needs attention now.
+    ``authority`` is the path of the CA certificates that new access keys get.
     """
     if not 1 <= token_limit <= 0xFFFF:
         raise ValueError(f"token_limit is {token_limit}, not 1 to 65535")
@@ -225,18 +231,15 @@ def make_app(
     labels = {"machine_id": machine_id, "version": __version__}
     shown.gauge("fleet_info", "The daemon that exports these metrics.", lambda: 1, labels)
 
+    guard = Guard(files)
+
     @web.middleware
     async def answer(request: web.Request, handler: Handler) -> web.StreamResponse:
-        """Make errors into answers; count, and log what writes."""
+        """Make errors into answers; count, and record what writes or is refused."""
         connection = CONNECTION.get()
         with connection.request():
-            response, message = await _answer(request, handler)
-            if request.method in _WRITES:
-                what = connection.what or f"path={quote(request.path)}"
-                result = f"{response.status} {quote(message)}" if message else str(response.status)
-                audit.info(
-                    "%s %s %s by %s: %s", request.method, connection.resource, what, connection.client.name, result
-                )
+            response, message = await _answer(request, handler, guard)
+            guard.record(request, response.status, message)
             method = request.method if request.method in _METHODS else "other"
             counted = {"code": str(response.status), "method": method, "resource": connection.resource}
             shown.count("fleet_http_requests_total", counted)
@@ -250,13 +253,15 @@ def make_app(
     streams = Streams(registry, services)
     app.on_response_prepare.append(_on_prepare)
     app.on_shutdown.append(streams.close)
+    app.on_cleanup.append(guard.close)
     routes = _routes(
         Handlers(registry, token_limit, notices),
         streams,
         Files(files),
-        Applications(registry, files),
+        Applications(registry, files, guard),
         Volumes(registry),
         here or ThisMachine(),
+        AccessHandlers(guard, registry, authority),
     )
     for prefix in PREFIXES:
         for path, handler in routes.items():

@@ -8,46 +8,70 @@ from __future__ import annotations
 import asyncio
 import base64
 import binascii
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, nullcontext
 from dataclasses import replace
 from functools import cached_property
+from typing import Any
 
 from aiohttp import web
 
 from ...client.errors import VersionError
 from ...client.secrets import find_placeholders
 from ...common import protocol
+from ...common.data_calls import CommitBackup, DiscardStaged, InstallVolumes, SaveVolumes, StageVolumes
 from ...common.image_names import kept_name
-from ...common.machine_calls import RemoveVolume, decode_request
-from ...common.machine_requests import MachineReport, MachineReports, MachineRequest
+from ...common.machine_calls import (
+    Connect,
+    ListResources,
+    RemoveContainers,
+    RemoveVolume,
+    RestoreContainers,
+    RunVolumeTasks,
+    StopContainers,
+    decode_request,
+)
+from ...common.machine_requests import INSPECT, Call, MachineReport, MachineReports, MachineRequest
 from ...common.releases import (
+    ACTIVE,
+    DEPLOYED,
     DEPLOYING,
     FAILED,
     MONITORING,
     ROLLING_BACK,
     Application,
     ApplicationList,
+    ClusterState,
     certificates_group,
 )
 from ...common.unit.name import APPLICATION_NAME, quote
+from ...plan.access.authorization import list_held, require_grants
+from ...plan.access.names import Names
+from ...plan.access.needs import list_needs
 from ...plan.errors import PlanError
-from ...plan.render.files import fill_backup_file, name_backup_file
+from ...plan.release import list_served_certificates
+from ...plan.render.files import fill_backup_file, name_backup_file, read_backup_file
+from ...spec.deployment import Deployment
 from ...spec.request import REQUEST_MAX, ReleaseRequest
 from ..cluster.files import File, FileError, FileStore, is_versioned
 from ..cluster.model import Machine
 from ..releases import history
-from ..releases.admission import Admission
+from ..releases.admission import Admission, Rights
 from ..releases.secrets import SecretStore
 from ..releases.store import ConflictError, MixedVersionsError, ReleaseStore
+from .access import Role
 from .answers import ApiError, json_answer
 from .bodies import decode_body, json_body, read_large_record, record_answer
 from .connections import CONNECTION
+from .guard import Guard, get_client, require_admin
 from .handlers import BODY_MAX
 from .registry import Registry
+from .scope import MachineScope, confine_state
 
 WAIT_SECONDS = 20.0  # for which a request for news is held
 MACHINES_AT_ONCE = 32
+_OF_CONTAINERS = (StopContainers, RestoreContainers, RemoveContainers)
+_OF_DATA = (RemoveVolume, SaveVolumes, CommitBackup, StageVolumes, InstallVolumes, DiscardStaged)
 
 
 def read_name(request: web.Request) -> str:
@@ -83,11 +107,28 @@ def translate_errors() -> Iterator[None]:
         raise ApiError(400, "the description holds bytes that are not UTF-8, which only files may") from None
 
 
+def _describe_request(wanted: ReleaseRequest) -> tuple[str, str]:
+    """Return the action and the detail that the audit log has of a request."""
+    if wanted.deploy:
+        clone = f"clone of {wanted.deploy.clone.source}" if wanted.deploy.clone else ""
+        return "up", ", ".join(filter(None, (clone, wanted.commit and f"commit {wanted.commit[:8]}")))
+    if wanted.scale:
+        return "scale", " ".join(f"{name}={count}" for name, count in wanted.scale.items())
+    return "rollback" if wanted.roll_back else "down" if wanted.remove else "secret", ""
+
+
+def _changes(call: Call[Any]) -> bool:
+    """Return whether a call changes containers or data."""
+    if isinstance(call, RunVolumeTasks):
+        return any(one.action != INSPECT for one in call.tasks)
+    return isinstance(call, (*_OF_CONTAINERS, *_OF_DATA))
+
+
 class Applications:
     """The handlers of ``/applications``, ``/images`` and ``/machine-requests``."""
 
-    def __init__(self, registry: Registry, files: FileStore | None) -> None:
-        self._registry = registry
+    def __init__(self, registry: Registry, files: FileStore | None, guard: Guard) -> None:
+        self._registry, self.guard = registry, guard
         self._files = files
         self._large_request = asyncio.Lock()
 
@@ -102,11 +143,27 @@ class Applications:
         return Admission(self.store, self.ask_machines)
 
     async def list(self, _request: web.Request) -> web.Response:
-        return record_answer(ApplicationList(tuple(await self.store.summaries())))
+        return record_answer(
+            ApplicationList(tuple(one for one in await self.store.summaries() if get_client().sees(one.name)))
+        )
+
+    async def require_within_grants(self, state: ClusterState) -> Sequence[str]:
+        """Return what a deployer's application holds. Raises DeniedError if it runs with more than it is granted."""
+        if get_client().role is Role.ADMIN:
+            return ()
+        access, history = await self.guard.access.read(), state.application
+        if history.current and history.current.state not in (MONITORING, DEPLOYED):  # replicas of others may still run
+            kept = await self.store.read_releases(history, (*ACTIVE, DEPLOYED, FAILED))
+            last = max((one.number for one in history.releases if one.state in (MONITORING, DEPLOYED)), default=0)
+            for release in (one for number, one in kept.items() if number >= last):
+                list_held(replace(state, release=release), access)
+        return list_held(state, access)
 
     async def get_state(self, request: web.Request) -> web.Response:
         """Answer with an application and the cluster around it, without the options of other applications' units."""
         state = await self.store.state(read_name(request))
+        if not (client := get_client()).sees_all:
+            state = confine_state(state, client, (await self.guard.access.read()).list_grants(state.application.name))
         units = (one if one.application == state.application.name else replace(one, options=()) for one in state.units)
         return record_answer(replace(state, units=tuple(units)))
 
@@ -126,6 +183,7 @@ class Applications:
     async def put_files(self, request: web.Request) -> web.Response:
         """Store files of an application that are needed apart from a release: backup settings, and certificates."""
         name, body = read_name(request), await json_body(request)
+        CONNECTION.get().entry.action = "store files"
         try:
             for one in body["files"]:
                 file = File(str(one["name"]), base64.b64decode(one["content"], validate=True), str(one["mode"]))
@@ -134,6 +192,8 @@ class Applications:
                 if file.name == name_backup_file(name) and find_placeholders(text := file.content.decode()):
                     values = (await SecretStore(self.store.files).read(name))[0].values
                     file = replace(file, content=fill_backup_file(text, values).encode())
+                if get_client().role is not Role.ADMIN:
+                    await self._authorize_file(name, file)
                 await self.store.files.put(file, one["versioned"] is True, prune=False)
         except FileError as error:
             raise ApiError(400, str(error)) from None
@@ -141,24 +201,49 @@ class Applications:
             raise ApiError(400, "give files, each with name, mode, versioned and its content in base64") from None
         return web.Response(status=204)
 
+    async def _authorize_file(self, name: str, file: File) -> None:
+        """Raise ApiError or DeniedError unless a deployer may store a file. Machines run restic as root with one."""
+        held = await self.require_within_grants(state := await self.store.state(name))
+        if file.name == name_backup_file(name):
+            described = Deployment(name, backup=read_backup_file(name, file.content.decode()))
+            require_grants(name, list_needs(described, Names(state)), held)
+        elif file.name not in list_served_certificates(state):
+            require_admin(f"storing the file {file.name}")
+
+    async def _read_rights(self) -> Rights:
+        access = await self.guard.access.read()
+        if get_client().role is Role.ADMIN:
+            return Rights(access)
+        return Rights(access, self.require_within_grants)
+
     @asynccontextmanager
     async def _receive(self, request: web.Request) -> AsyncIterator[ReleaseRequest]:
         """Yield what a client asks for. Large requests take turns, as each needs several times its size in memory."""
         is_small = request.content_length is not None and request.content_length <= BODY_MAX
         async with nullcontext() if is_small else self._large_request:
             wanted = await read_large_record(request, ReleaseRequest, BODY_MAX if is_small else REQUEST_MAX)
+            entry = CONNECTION.get().entry
+            entry.action, entry.detail = _describe_request(wanted)
             with translate_errors():
-                yield wanted
+                yield replace(wanted, author=get_client().sign(wanted.author))
 
     async def post_plan(self, request: web.Request) -> web.Response:
         name = read_name(request)
+        CONNECTION.get().entry.is_change = False
         async with self._receive(request) as wanted:
-            return record_answer(await self._admission.plan(name, wanted))
+            plan = await self._admission.plan(name, wanted, await self._read_rights())
+        if plan.reports and wanted.deploy and not (client := get_client()).sees_all:
+            volumes = {one.source for service in wanted.deploy.deployment.services for one in service.config.volumes}
+            scope, known = MachineScope(client, ClusterState(Application(name))), {*volumes, *plan.release.volumes}
+            plan = replace(plan, reports=tuple(scope.confine_report(one, known) for one in plan.reports))
+        return record_answer(plan)
 
     async def post_release(self, request: web.Request) -> web.Response:
         name = read_name(request)
         async with self._receive(request) as wanted:
-            history = await self._admission.release(name, wanted)
+            history = await self._admission.release(name, wanted, await self._read_rights())
+        entry = CONNECTION.get().entry
+        entry.detail = ", ".join(filter(None, (f"release {history.base[0]}", entry.detail)))
         CONNECTION.get().what += f" release={history.base[0]} author={quote(wanted.author)}"
         return record_answer(history)
 
@@ -171,11 +256,13 @@ class Applications:
         return record_answer(release)
 
     async def patch_release(self, request: web.Request) -> web.Response:
-        """Note that a failure was ``seen``, or ``cancel`` a release that is active, for the reason given."""
+        """Note that a failure was ``seen``, or ``cancel`` a release that is active."""
         name, number = read_name(request), read_number(request.match_info["number"], "the release")
         body = await json_body(request)
         if not isinstance(body, dict) or not (body.get("seen") is True or isinstance(body.get("cancel"), str)):
-            raise ApiError(400, 'give {"seen": true}, or {"cancel": REASON}')
+            raise ApiError(400, 'give {"seen": true}, or {"cancel": AUTHOR}')
+        entry = CONNECTION.get().entry
+        entry.action, entry.detail, entry.is_change = "rollback", f"release {number} is cancelled", "cancel" in body
         while True:
             application = await self.store.application(name)
             if (status := application.release(number)) is None:
@@ -185,7 +272,9 @@ class Applications:
             elif status == application.active and status.state in (DEPLOYING, MONITORING):
                 release = await self.store.release(name, number)
                 state = ROLLING_BACK if release and release.can_be_undone else FAILED
-                status = replace(status, state=state, message=body["cancel"], seen=True)
+                status = replace(
+                    status, state=state, message=f"{get_client().sign(body['cancel'])} has cancelled it", seen=True
+                )
             if stored := await self.store.write(history.with_status(application, status)):
                 return record_answer(stored)
 
@@ -200,7 +289,25 @@ class Applications:
         wanted = await decode_body(request, decode_request)
         if removal := wanted.find(RemoveVolume):
             CONNECTION.get().what = f"remove_volumes={quote(removal.volume)}"
-        return record_answer(MachineReports(await self.ask_machines(wanted)))
+        entry, client = CONNECTION.get().entry, get_client()
+        entry.action, entry.is_change = ", ".join(one.name for one in wanted.calls), any(map(_changes, wanted.calls))
+        if client.role is Role.ADMIN:
+            return record_answer(MachineReports(await self.ask_machines(wanted)))
+        scope = await self._read_scope(wanted)
+        if refused := next((f"{one.name} of {what}" for one in wanted.calls for what in scope.list_refused(one)), ""):
+            require_admin(refused)
+        return record_answer(MachineReports(tuple(map(scope.confine_report, await self.ask_machines(wanted)))))
+
+    async def _read_scope(self, wanted: MachineRequest) -> MachineScope:
+        client, snapshot = get_client(), await self.store.read_snapshot("")
+        names = (
+            filter(client.sees, snapshot.image.applications)
+            if wanted.find(Connect) or wanted.find(ListResources)
+            else ()
+        )
+        return MachineScope(
+            client, snapshot.state, [(await self.store.read_current(snapshot.image, one))[1] for one in names]
+        )
 
     async def ask_machines(self, wanted: MachineRequest) -> tuple[MachineReport, ...]:
         """Return the reports of a request's machines, by name."""

@@ -18,11 +18,12 @@ import socket
 import ssl
 from collections.abc import Callable, Coroutine, Iterator
 from contextvars import ContextVar
+from dataclasses import dataclass
 from typing import Any, cast
 
 from aiohttp import web
 
-from .access import client_of
+from .access import Client, Role, client_of
 
 log = logging.getLogger(__name__)
 
@@ -43,6 +44,20 @@ def refusal(most: int) -> bytes:
     """The answer to who is one too many."""
     text = b'{"error":{"code":503,"message":"fleetd has %d connections on this address, try again later"}}' % most
     return _FULL % (len(text), text)
+
+
+@dataclass
+class EntryDraft:
+    """What the audit log gets of a request. Its handler fills it in.
+
+    :ivar action: "" for the method and the resource
+    :ivar is_change: whether it is recorded although it is not refused; None for all methods that write
+    """
+
+    action: str = ""
+    application: str = ""
+    detail: str = ""
+    is_change: bool | None = None
 
 
 class Connections:
@@ -84,6 +99,8 @@ class Listener:
     def __init__(self, connections: Connections, server: Any) -> None:
         self.connections = connections
         self.open = 0
+        self.unknown: dict[Connection, None] = {}
+        """Those whose clients have shown no key or certificate yet, the oldest first. They make room for others."""
         self._server = server
 
     def __call__(self) -> asyncio.Protocol:
@@ -103,7 +120,8 @@ class Connection(asyncio.Protocol):
         self.handler = handler
         self.silent_since = math.inf
         self.resource = self.what = ""
-        """What the audit log says of the request that is being answered."""
+        """What the journal says of the request that is being answered."""
+        self.entry = EntryDraft()
         self.gone = asyncio.Event()
         """Set when the client is gone; aiohttp tells a handler only when it writes."""
         self._listener = listener
@@ -114,13 +132,18 @@ class Connection(asyncio.Protocol):
         self._transport = cast(asyncio.Transport, transport)
         self._listener.connections.enter(self)
         most = self._listener.connections.most
-        if self._listener.open >= most:
+        if self._listener.open >= most and self._listener.unknown:
+            next(iter(self._listener.unknown)).evict()
+        elif self._listener.open >= most:
             self._transport.write(refusal(most))
             self._transport.close()
             return
         self._inside = True
         self._listener.open += 1
-        self.client = client_of(transport)
+        self.peer = self.client = client_of(transport)
+        """Who has made the connection, and who has sent the request that is being answered."""
+        if self.peer.role is Role.NOBODY:
+            self._listener.unknown[self] = None
         self.silent_since = asyncio.get_running_loop().time()
         CONNECTION.set(self)
         self.handler.connection_made(transport)
@@ -129,13 +152,24 @@ class Connection(asyncio.Protocol):
     def request(self) -> Iterator[None]:
         """A request has come whole; how long its answer takes is not the client's doing."""
         self.silent_since, self.resource, self.what = math.inf, "unknown", ""
+        self.client, self.entry = self.peer, EntryDraft()
         try:
             yield
         finally:
             self.silent_since = asyncio.get_running_loop().time()
 
+    def admit(self, client: Client) -> None:
+        """Note who has sent the request that is being answered."""
+        self.client = client
+        self._listener.unknown.pop(self, None)
+
+    def evict(self) -> None:
+        self._listener.unknown.pop(self, None)
+        self.abort()
+
     def connection_lost(self, exc: Exception | None) -> None:
         self._listener.connections.leave(self)
+        self._listener.unknown.pop(self, None)
         self.gone.set()
         if self._inside:
             self._inside = False

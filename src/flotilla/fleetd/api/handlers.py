@@ -7,21 +7,25 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 
 from aiohttp import hdrs, web
 
+from ...client.service_names import name_replica
 from ...common.unit.file import unit_hash
 from ...common.unit.name import is_machine_id, quote
-from ..cluster.model import INACTIVE, LAUNCHED, LOADED, JobState, RecordError
+from ..cluster.model import INACTIVE, LAUNCHED, LOADED, JobState, RecordError, UnitState
 from ..cluster.remote_exec import Request, RequestError, command
 from ..engine.notices import Notice, show
 from ..volumes.users import RefusedError
 from . import schema
+from .access import Role, explain_scope
 from .answers import ApiError, has_reason, json_answer, machine_json, page_answer, state_json, unit_json
 from .connections import CONNECTION
+from .guard import get_client, require_access, require_admin
 from .registry import Registry, UnitView
 from .requests import changes_of, check_content_type, decide_put, decode_body, wanted_of
+from .scope import confine_metadata, find_label_owner
 from .streams import stream_text
 
 BODY_MAX = 1024 * 1024  # bytes
@@ -54,6 +58,16 @@ async def read_body(request: web.Request) -> bytes:
         raise ApiError(413, f"the body is larger than {BODY_MAX} bytes") from None
 
 
+def _require_unit(name: str, view: UnitView | None) -> None:
+    """Raise ApiError unless a unit is of an application of the client. It does not learn whether others exist."""
+    client, application = get_client(), view.unit.application if view else ""
+    if not client.sees(application):
+        raise ApiError(403, explain_scope(client, f"the unit {name}"))
+    if application:
+        entry = CONNECTION.get().entry
+        entry.application, entry.detail = application, name_replica(application, name)
+
+
 class Handlers:
     """The handlers, and what they share. ``token_limit`` is the number of items on a page."""
 
@@ -67,13 +81,23 @@ class Handlers:
     # machines
 
     async def list_machines(self, request: web.Request) -> web.Response:
-        return page_answer(request, "machines", await self.registry.machines(), self.token_limit, machine_json)
+        machines, client = await self.registry.machines(), get_client()
+        machines = [replace(one, metadata=confine_metadata(one.metadata, client)) for one in machines]
+        if not client.sees_all:  # warnings name units
+            machines = [replace(one, warnings=()) for one in machines]
+        return page_answer(request, "machines", machines, self.token_limit, machine_json)
 
     async def patch_machines(self, request: web.Request) -> web.Response:
         changes = changes_of(decode_body(await read_body(request)))
         CONNECTION.get().what = " ".join(
             f"{machine}/{key}={quote(value) if value else '(removed)'}" for machine, key, value in changes
         )
+        for machine, key, value in changes if get_client().role is not Role.ADMIN else ():
+            if not find_label_owner(key) or value != "yes":  # a deployment notes which machines have its images
+                require_admin("a change of a machine's metadata")
+            require_access(find_label_owner(key))
+            await self._present(machine)
+            CONNECTION.get().entry.is_change = False
         if changes:
             await self.registry.patch_metadata(changes)
         return web.Response(status=204, content_type="application/json")
@@ -81,7 +105,7 @@ class Handlers:
     # units
 
     async def list_units(self, request: web.Request) -> web.Response:
-        views = await self.registry.unit_views()
+        views = [view for view in await self.registry.unit_views() if get_client().sees(view.unit.application)]
         prefix = request.query.get("namePrefix", "")
         if prefix:
             views = [view for view in views if view.unit.name.startswith(prefix)]
@@ -91,7 +115,7 @@ class Handlers:
 
     async def get_unit(self, request: web.Request) -> web.Response:
         view = await self.registry.unit_view(request.match_info["name"])
-        if view is None:
+        if view is None or not get_client().sees(view.unit.application):
             raise ApiError(404, "unit does not exist")
         shown = unit_json(view)
         if view.unit.name in self._halted and not view.unit.is_global and _is_upstreams(request):
@@ -115,14 +139,19 @@ class Handlers:
         connection.what = f"unit={quote(name)}"
         check_content_type(request)
         wanted = wanted_of(name, decode_body(await read_body(request)))
+        if wanted.options or wanted.desired not in (LOADED, LAUNCHED):
+            require_admin("the text of a unit, and unloading one,")
         # Most units that come with their content are new: that is tried first, and etcd says when it is not so.
         guess = bool(wanted.options)
         for _attempt in range(PUT_ATTEMPTS):
             view = None if guess else await self.registry.unit_view(name)
             stored = None if view is None else view.unit
+            _require_unit(name, view)
             step = decide_put(name, wanted, stored)
             options = stored.options if step.options is None and stored else step.options or ()
             connection.what = f"unit={quote(name)} desired={step.desired} hash={unit_hash(options)}"
+            if connection.entry.application and not wanted.options:
+                connection.entry.action = "start" if step.desired == LAUNCHED else "stop"
             # another revision has a machine try again what it has given up
             write = step.write or (view is not None and any(state.given_up for state in view.states))
             if not write or await self.registry.put_unit(name, step.options, step.desired, stored):
@@ -152,6 +181,7 @@ class Handlers:
         """The machine that runs a command about a unit: the one named, or the unit's only one."""
         asked = request.query.get("machineID", "")
         view = await self.registry.unit_view(name)
+        _require_unit(name, view)
         if view is None:
             raise ApiError(404, "unit does not exist")
         CONNECTION.get().what = f"unit={quote(name)} hash={view.unit.hash}"
@@ -189,7 +219,9 @@ class Handlers:
         """Run a job now, unless it is running, and answer when its run has ended."""
         name = request.match_info["name"]
         CONNECTION.get().what = f"unit={quote(name)}"
-        if (view := await self.registry.unit_view(name)) and not view.unit.is_job:
+        view = await self.registry.unit_view(name)
+        _require_unit(name, view)
+        if view and not view.unit.is_job:
             raise ApiError(409, f"unit {quote(name)} is no job: give it the desired state launched")
         return await self._execute(request, Request("start", name))
 
@@ -218,6 +250,7 @@ class Handlers:
             raise ApiError(400, str(exc)) from None
         machine = await self._machine_of(request, wanted.unit)
         CONNECTION.get().what += f" machine={quote(machine)}"
+        CONNECTION.get().entry.action = wanted.what
         if wanted.follow:
             return await stream_text(request, self.registry.execute(machine, wanted))
         text, code, answers = "", 0, self.registry.execute(machine, wanted)
@@ -258,7 +291,22 @@ class Handlers:
 
     async def list_notices(self, _request: web.Request) -> web.Response:
         """What needs attention; this machine's fleetd knows it, also while etcd is away."""
-        return json_answer({"notices": [show(notice) for notice in self.notices()]})
+        notices, client = self.notices(), get_client()
+        if not client.sees_all:
+            # a subject begins with the name of its application, or of its unit
+            units = await self._list_visible_units()
+            named = ((one, one.subject.partition(" ")[0]) for one in notices)
+            notices = [one for one, name in named if (client.sees(name) if one.kind == "release" else name in units)]
+        return json_answer({"notices": [show(notice) for notice in notices]})
+
+    async def _list_visible_units(self) -> set[str]:
+        return {view.unit.name for view in await self.registry.unit_views() if get_client().sees(view.unit.application)}
+
+    async def _confine_states(self, states: list[UnitState]) -> list[UnitState]:
+        if get_client().sees_all:
+            return states
+        units = await self._list_visible_units()
+        return [one for one in states if one.name in units]
 
     # states
 
@@ -266,6 +314,7 @@ class Handlers:
         states = await self.registry.states(
             machine=request.query.get("machineID", ""), unit=request.query.get("unitName", "")
         )
+        states = await self._confine_states(states)
         launched = await self._launched({state.name for state in states if state.job == LOADED})
         return page_answer(request, "states", states, self.token_limit, lambda state: state_json(state, launched))
 
@@ -281,7 +330,7 @@ class Handlers:
         return {view.unit.name for view in views if view and view.unit.name in names and view.unit.desired == LAUNCHED}
 
     async def get_state(self, request: web.Request) -> web.Response:
-        states = await self.registry.states(unit=request.match_info["name"])
+        states = await self._confine_states(await self.registry.states(unit=request.match_info["name"]))
         if not states:
             raise ApiError(404, "unit state does not exist")
         return json_answer(state_json(states[0]))

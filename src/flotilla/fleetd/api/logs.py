@@ -28,6 +28,7 @@ from ..streams.journal import LogSource, ReadLogs
 from ..streams.logs import Gatherer, Part
 from .answers import ApiError
 from .applications import Applications, read_name, read_number, translate_errors
+from .guard import get_client
 from .registry import Registry
 from .streams import EventHub, send_lines, stream_lines
 
@@ -35,6 +36,8 @@ from .streams import EventHub, send_lines, stream_lines
 GREP_MAX = 1000
 #: Seconds for which secrets that were read count as present. A new value takes longer to reach a container.
 MASK_SECONDS = 0.5
+#: Seconds by which the clock of a replica's machine may be behind that of the machine that has stored its release.
+CLOCK_SECONDS = 2
 #: The last microsecond that journalctl takes.
 _LATEST = 2**57
 
@@ -78,14 +81,18 @@ def _encode(part: Part) -> bytes:
 class _Encoder:
     """Encodes the parts of an application's log without its secrets, which may change while that is followed."""
 
-    def __init__(self, store: SecretStore, application: str, mask: Mask) -> None:
+    def __init__(self, store: SecretStore, application: str, mask: Mask, since: Mapping[str, int]) -> None:
+        """:param since: by the names of sources, the microsecond before which their lines are left out"""
         self._store, self._application, self._mask, self._read_at = store, application, mask, time.monotonic()
+        self._since = since
 
     async def encode(self, part: Part) -> bytes:
         if time.monotonic() > self._read_at + MASK_SECONDS:
             with suppress(EtcdError, FileError):  # nobody can set one then
                 self._mask = await self._store.read_mask(self._application)
             self._read_at = time.monotonic()
+        if not isinstance(part, str) and self._since:
+            part = [line for line in part if line[0] >= self._since.get(line[1], 0)]
         if not isinstance(part, str) and self._mask.finds("\n".join([line[3] for line in part])):
             part = [(moment, service, replica, self._mask.apply(text)) for moment, service, replica, text in part]
         return _encode(part)
@@ -111,8 +118,11 @@ class Logs:
         # without a match journalctl would print everything
         machines = {one.id: state.machine_name(one.id) for one in state.machines} if sources else {}
         secrets, name = SecretStore(self._applications.store.files), state.application.name
+        # a journal knows a service by its name alone
+        begun = {} if get_client().sees_all else state.application.since
+        since = {short_name(name, one): (moment - CLOCK_SECONDS) * 10**6 for one, moment in begun.items()}
         with translate_errors():
-            encoder = _Encoder(secrets, name, await secrets.read_mask(name))
+            encoder = _Encoder(secrets, name, await secrets.read_mask(name), since)
         with closing(Gatherer(make_call, self._registry.open_stream)) as gatherer:
             send = stream_lines if query.follow else send_lines
             return await send(request, self._gather(gatherer, encoder, machines, state.missing, query))

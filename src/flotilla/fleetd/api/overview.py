@@ -19,6 +19,7 @@ from ..streams.figures import ReadFigures, gather_figures
 from .answers import ApiError
 from .applications import Applications, read_name
 from .bodies import record_answer
+from .guard import get_client, require_access
 from .registry import Registry
 
 
@@ -35,9 +36,11 @@ class Overviews:
     async def get(self, request: web.Request) -> web.Response:
         """Answer with all applications, or with ``application``; with its addresses only if ``addresses`` is given."""
         image, wanted = await self._applications.store.read_image(), request.query.get("application")
+        if wanted is not None:
+            require_access(wanted)
         if wanted is not None and wanted not in image.applications:
             raise ApiError(404, explain_missing(wanted))
-        names = sorted(image.applications) if wanted is None else [wanted]
+        names = sorted(filter(get_client().sees, image.applications)) if wanted is None else [wanted]
         units: dict[str, list[StoredUnit]] = {}
         for unit in observe.stored_units(image, set(names)):
             units.setdefault(unit.application, []).append(unit)

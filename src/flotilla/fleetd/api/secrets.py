@@ -11,9 +11,12 @@ import hmac
 import json
 import os
 import secrets as random
+import shlex
 import string
 import time
 from collections.abc import Mapping
+from dataclasses import replace
+from fnmatch import fnmatchcase
 
 from aiohttp import web
 
@@ -22,15 +25,18 @@ from ...common.data_calls import ListBackups
 from ...common.machine_requests import MachineRequest
 from ...common.releases import ClusterState, Release
 from ...common.unit.name import quote
+from ...plan.access.grants import is_granted
 from ...plan.errors import PlanError
 from ...plan.secrets import Secrets, apply_change, keep_previous
 from ...spec import secret_uses
 from ...spec.deployment import Deployment
 from ..releases.secrets import SecretStore, to_stored
+from .access import explain_scope
 from .answers import ApiError
 from .applications import Applications, read_name, translate_errors
 from .bodies import record_answer, record_body
 from .connections import CONNECTION
+from .guard import get_client
 
 #: Characters of a generated value. They are letters and digits, which need no quoting anywhere.
 GENERATED_LENGTH = 64
@@ -39,6 +45,11 @@ PASSPHRASE_LEAST = 12
 
 def _generate() -> str:
     return "".join(random.choice(string.ascii_letters + string.digits) for _index in range(GENERATED_LENGTH))
+
+
+def _may_meet(one: str, other: str) -> bool:
+    """Return whether one name or pattern of applications is within the other."""
+    return fnmatchcase(one, other) or fnmatchcase(other, one)
 
 
 def seal_vault(values: Mapping[str, str], passphrase: str) -> str:
@@ -69,6 +80,8 @@ class SecretHandlers:
 
     async def get(self, request: web.Request) -> web.Response:
         name, releases = read_name(request), self._applications.store
+        if not get_client().sees(name):
+            await self._require_clone_grant(name)
         with translate_errors():
             if not (known := (await self._store.read(name))[0]).secrets:  # each deployment asks
                 return record_answer(SecretList())
@@ -76,11 +89,23 @@ class SecretHandlers:
             release = (current and await releases.release(name, current.number)) or Release()
             return record_answer(SecretList(await self._store.describe(name, known, release)))
 
+    async def _require_clone_grant(self, source: str) -> None:
+        """Raise ApiError unless the client may clone an application, for which it needs the names of its secrets."""
+        client, access = get_client(), await self._applications.guard.access.read()
+        own = (some for name, some in access.grants.items() if any(_may_meet(name, one) for one in client.applications))
+        if not any(is_granted(f"clone={source}", some) for some in own):
+            CONNECTION.get().entry.application = source
+            command = shlex.join(["flotilla", "access", "grant", client.applications[0], f"clone={source}"])
+            raise ApiError(403, f"{explain_scope(client, source)}; a clone of it needs: {command}")
+
     async def patch(self, request: web.Request) -> web.Response:
         name, change = read_name(request), await record_body(request, SecretChange)
         if not change.author.isprintable() or len(change.author) > 256:
             raise ApiError(400, "author is not one line of at most 256 characters")
-        state = await self._applications.store.state(name)
+        state, entry = await self._applications.store.state(name), CONNECTION.get().entry
+        change = replace(change, author=get_client().sign(change.author))
+        entry.action, entry.is_change = "secret", not change.dry_run
+        await self._applications.require_within_grants(state)
         with translate_errors():
             while True:
                 known, revision = await self._store.read(name)
@@ -90,6 +115,7 @@ class SecretHandlers:
                 )
                 if change.dry_run or after == known or await self._store.write(name, after, revision):
                     break
+            entry.detail = ", ".join(changed)
             CONNECTION.get().what += f" secrets={quote(','.join(changed))} dry_run={change.dry_run}"
             return record_answer(SecretList(await self._store.describe(name, after, state.release), tuple(changed)))
 
@@ -123,6 +149,7 @@ class SecretHandlers:
 
     async def post_export(self, request: web.Request) -> web.Response:
         name, passphrase = read_name(request), (await record_body(request, SecretExport)).passphrase
+        CONNECTION.get().entry.action, CONNECTION.get().entry.application = "secret export", name
         if len(passphrase) < PASSPHRASE_LEAST:
             raise ApiError(400, f"the passphrase has {len(passphrase)} characters: give at least {PASSPHRASE_LEAST}")
         with translate_errors():

@@ -17,6 +17,7 @@ from aiohttp import hdrs, web
 
 from ...common.unit.name import quote
 from ...etcd import EtcdError, WatchEvent
+from ..cluster.model import RecordError
 from ..cluster.remote_exec import Answer
 from ..cluster.services import Announcement, AnnouncementError, ServiceRegistry, check
 from ..runtime.tasks import cancel_and_wait
@@ -41,7 +42,7 @@ def _stream(content_type: str = "application/x-ndjson") -> web.StreamResponse:
 
 
 async def _send(response: web.StreamResponse, data: bytes) -> None:
-    if (connection := CONNECTION.get()).client.role is Role.VIEWER:
+    if (connection := CONNECTION.get()).client.role is Role.VIEW:
         data = viewer.restrict(connection.resource, data)
     if data:
         async with asyncio.timeout(WRITE_TIMEOUT):
@@ -103,7 +104,23 @@ class EventHub:
             self._end(queue)
 
 
-async def _next_lines(queue: asyncio.Queue[Event | None]) -> bytes:
+class _EventFilter:
+    """Tells which events a client gets: if its role is for some applications, those of machines and of their units."""
+
+    def __init__(self, registry: Registry) -> None:
+        self._registry, self._client = registry, CONNECTION.get().client
+        self._is_visible: dict[str, bool] = {}
+
+    async def admits(self, event: Event) -> bool:
+        if self._client.sees_all or not event.name:
+            return True
+        if event.name not in self._is_visible or (event.kind == "unit" and not event.deleted):
+            view = await self._registry.unit_view(event.name)
+            self._is_visible[event.name] = view is not None and self._client.sees(view.unit.application)
+        return self._is_visible[event.name]
+
+
+async def _next_lines(queue: asyncio.Queue[Event | None], chosen: _EventFilter) -> bytes:
     """What to send next: all events that wait, or an empty line; b"" when there will be no more."""
     try:
         async with asyncio.timeout(HEARTBEAT):
@@ -112,9 +129,9 @@ async def _next_lines(queue: asyncio.Queue[Event | None]) -> bytes:
         return b"\n"
     lines = b""
     while event is not None:
-        lines += _line(asdict(event))
+        lines += _line(asdict(event)) if await chosen.admits(event) else b""
         if queue.empty():
-            return lines
+            return lines or b"\n"
         event = queue.get_nowait()
     if lines:
         queue.put_nowait(None)  # told again when these lines are sent
@@ -164,11 +181,11 @@ class Streams:
         response = _stream()
         async with self.hub.listen() as queue:
             await response.prepare(request)
-            line = b"\n"
-            with suppress(ConnectionError, asyncio.TimeoutError):
+            line, chosen = b"\n", _EventFilter(self._registry)
+            with suppress(ConnectionError, asyncio.TimeoutError, EtcdError, RecordError):  # the client connects again
                 while line:
                     await _send(response, line)
-                    line = await _next_lines(queue)
+                    line = await _next_lines(queue, chosen)
         return response
 
     async def get_records(self, request: web.Request) -> web.StreamResponse:
@@ -215,6 +232,7 @@ class Streams:
         services, query = self.services, request.query
         service, unit, address = query.get("service", ""), query.get("unit", ""), query.get("address", services.address)
         CONNECTION.get().what = f"service={quote(service)} unit={quote(unit)} address={quote(address)}"
+        CONNECTION.get().entry.is_change = False
         if not CONNECTION.get().client.local:
             raise ApiError(403, "a machine announces what runs on it: use its own socket")
         try:

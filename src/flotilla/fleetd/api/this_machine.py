@@ -45,6 +45,7 @@ class ThisMachine:
         """Record that ``unit`` begins the run that systemd calls ``invocation``."""
         unit, invocation = request.query.get("unit", ""), request.query.get("invocation", "")
         CONNECTION.get().what = f"unit={quote(unit)}"
+        CONNECTION.get().entry.is_change = False
         if not CONNECTION.get().client.local or self._job_runs is None:
             raise ApiError(403, "a job's unit asks its own machine: use 'flotilla start'")
         if not (invocation.isalnum() and len(invocation) <= 32):

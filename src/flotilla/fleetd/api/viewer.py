@@ -20,7 +20,7 @@ from ...common.unit.option import UnitOption
 Filter = Callable[[Any], Any]
 """Returns what a viewer gets of a JSON value."""
 
-HIDDEN = "(the details need the role operator)"
+HIDDEN = "(the details need the role deploy or admin)"
 _OPTIONS = {
     ("X-Fleet", "Global"),
     *((SECTION, name) for name in ("Group", "Service", "Image")),

@@ -15,17 +15,21 @@ from typing import TypeVar
 
 from aiohttp import web
 
+from ...common.machine_calls import ListResources
+from ...common.machine_requests import MachineRequest
 from ...common.protection import RESTORE, UPLOAD, VERIFY, VOLUME, OperationRequest
 from ...common.unit.name import APPLICATION_NAME, quote
-from ...common.volumes import BACKUP, STANDBY, MoveRequest, Volume, VolumeList
+from ...common.volumes import BACKUP, STANDBY, MoveRequest, Volume, VolumeList, VolumeStatus
 from ...plan.render.files import name_backup_file
 from ..protection.requests import Requests
 from ..volumes.leader import WorkError
 from ..volumes.users import RefusedError
+from .access import Role, explain_scope
 from .answers import ApiError
 from .applications import WAIT_SECONDS, read_number
 from .bodies import check_volume, record_answer, record_body
 from .connections import CONNECTION
+from .guard import get_client, require_access, require_admin
 from .registry import Registry
 
 T = TypeVar("T")
@@ -80,7 +84,24 @@ class Volumes:
         return Requests(self._registry.etcd, self._registry.keys, self._registry.ask)
 
     async def list(self, _request: web.Request) -> web.Response:
-        return record_answer(VolumeList(tuple(await self._registry.volumes.statuses())))
+        return record_answer(VolumeList(await self._list_statuses()))
+
+    async def _list_statuses(self) -> tuple[VolumeStatus, ...]:
+        return tuple(
+            one for one in await self._registry.volumes.statuses() if get_client().sees(one.volume.application)
+        )
+
+    async def _require_owner(self, machine: str, name: str) -> None:
+        """Raise ApiError unless a volume is of an application of the client."""
+        volumes = (one.volume for one in await self._registry.volumes.statuses())
+        # the copy of a project's files has no record, and its name has the application's before the last "_"
+        unrecorded = name.rpartition("_")[0] if "/" not in name else ""
+        owner = next((one.application for one in volumes if one.key == (machine, name)), None)
+        if owner is None and unrecorded:
+            report = await self._registry.ask(machine, MachineRequest.of(ListResources()))
+            owner = unrecorded if name not in report.get(ListResources).volumes and not report.failure else ""
+        if not get_client().sees(owner or ""):
+            raise ApiError(403, explain_scope(get_client(), f"the volume {name}"))
 
     async def put(self, request: web.Request) -> web.Response:
         """Make the record of data that a client has brought to a machine."""
@@ -90,6 +111,9 @@ class Volumes:
         return web.Response(status=204)
 
     async def delete(self, request: web.Request) -> web.Response:
+        CONNECTION.get().entry.action = "volume rm"
+        if get_client().role is not Role.ADMIN:
+            await self._require_owner(*_queried(request))
         await _unless_refused(self._registry.volumes.remove(*_queried(request)))
         return web.Response(status=204)
 
@@ -104,19 +128,21 @@ class Volumes:
 
     async def post_inventory(self, request: web.Request) -> web.Response:
         """Answer as :meth:`list` does, after all machines, or the query's ``machine``, have said what they have."""
-        store = self._registry.volumes
+        store, CONNECTION.get().entry.is_change = self._registry.volumes, False
         again = await store.take_inventory([*filter(None, [request.query.get("machine")])], measure=True)
-        return record_answer(VolumeList(tuple(await store.statuses()), tuple(filter(None, again.values()))))
+        return record_answer(VolumeList(await self._list_statuses(), tuple(filter(None, again.values()))))
 
     async def list_backups(self, request: web.Request) -> web.Response:
         name, settings = request.query.get("application", ""), request.query.get("settings", "")
         _check_application(name, settings)
+        require_access(name)
         return record_answer(await _unless_refused(self._requests.list_backups(name, settings)))
 
     async def get_protection(self, request: web.Request) -> web.Response:
         """Answer with an application's record, once its revision is not the query's ``revision``."""
         revision = read_number(request.query.get("revision", "0"), "revision")
-        return record_answer(await self._requests.wait(request.query.get("application", ""), revision, WAIT_SECONDS))
+        require_access(name := request.query.get("application", ""))
+        return record_answer(await self._requests.wait(name, revision, WAIT_SECONDS))
 
     async def post_operation(self, request: web.Request) -> web.Response:
         wanted = await record_body(request, OperationRequest)
@@ -125,4 +151,9 @@ class Volumes:
         )
         CONNECTION.get().what = f"{subject} operation={quote(wanted.kind)} dry_run={wanted.dry_run}"
         _check_operation(wanted)
+        require_access(wanted.application)
+        entry = CONNECTION.get().entry
+        entry.action, entry.detail, entry.is_change = wanted.kind, wanted.destination, not wanted.dry_run
+        if wanted.kind == RESTORE or wanted.destination:  # whoever can write to a repository decides where its data go
+            require_admin("a restore, and a copy into a volume,")
         return record_answer(await _unless_refused(self._requests.submit(wanted)))

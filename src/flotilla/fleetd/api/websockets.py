@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from contextlib import closing, suppress
+from dataclasses import replace
 
 from aiohttp import WSMsgType, hdrs, web
 
@@ -15,16 +16,22 @@ from ...client import stream_calls as calls
 from ...client.errors import CtlError
 from ...client.service_names import list_placed, require_application
 from ...common import codec, protocol
+from ...common.image_names import find_builder
 from ...common.unit.name import APPLICATION_NAME, quote
 from ...etcd import EtcdError
+from ...plan.access.authorization import require_grants
+from ...plan.access.builds import list_build_needs
+from ...plan.errors import DeniedError
 from ...plan.render.replica import build_spec
 from ...spec.deployment import Deployment
 from ..cluster.model import RecordError
 from ..streams.link import GoneError, MachineCall, finish, relay
+from .access import Role
 from .answers import ApiError
 from .applications import Applications
 from .bodies import check_volume
 from .connections import CONNECTION
+from .guard import get_client, require_access, require_admin
 from .handlers import BODY_TIMEOUT
 from .registry import Registry
 
@@ -54,6 +61,13 @@ class _Client:
         raise GoneError
 
 
+def _describe(call: calls.StreamCall, target: calls.Target) -> str:
+    """Return what the audit log says of a call. Of a command it has the program alone, as the rest may be secret."""
+    words = call.command.words[:1] if isinstance(call, (calls.Exec, calls.Run)) else ()
+    own = (str(getattr(call, name, "")) for name in ("path", "port", "tag", "volume"))
+    return " ".join(filter(None, (target.service, *words, *own)))
+
+
 class WebSockets:
     """The handler."""
 
@@ -78,12 +92,15 @@ class WebSockets:
                 raise CtlError(problem)
             wanted = calls.decode_message(calls.StreamRequest, content)
             machine, name, call = await self._find(wanted, calls.decode_call(wanted.name, wanted.arguments))
+            await self._applications.guard.record_stream()
         except codec.UnknownKeyError as error:
             return await finish(client, calls.End(error=protocol.explain_sent_key(error.key, version)))
-        except (ValueError, CtlError, ApiError, EtcdError, RecordError) as error:
+        except (ValueError, CtlError, ApiError, DeniedError, EtcdError, RecordError) as error:
+            if isinstance(error, DeniedError) or (isinstance(error, ApiError) and error.status == 403):
+                await self._applications.guard.record_stream(str(error))
             return await finish(client, calls.End(error=str(error)))
         # without its arguments, which may hold a password
-        who = CONNECTION.get().client.name
+        who = get_client().origin
         audit.info("STREAM %s unit=%s machine=%s by %s", call.name, quote(call.unit), machine, who)
         try:
             link = await self._registry.open_stream(machine, call)
@@ -94,21 +111,37 @@ class WebSockets:
 
     async def _find(self, wanted: calls.StreamRequest, call: calls.StreamCall) -> tuple[str, str, MachineCall]:
         """Return the id and the name of a call's machine, and what that is sent."""
-        target = wanted.target
+        target, entry = wanted.target, CONNECTION.get().entry
+        entry.action, entry.detail = call.name, _describe(call, target)
         if isinstance(call, calls.ReplicaCall):
+            require_access(target.application)
             return await self._find_replica(wanted, needs_spec=isinstance(call, calls.Run))
+        if isinstance(call, calls.BuildImage):
+            call = replace(call, grants=await self._authorize_build(call))
+        else:
+            require_admin(f"the stream {call.name}")
         if isinstance(call, (calls.ExportVolume, calls.ImportVolume)):
             check_volume(target.machine, call.volume)
         for one in await self._registry.machines():
             if one.id == target.machine:
-                return one.id, one.name or one.id[:8], MachineCall(wanted.name, wanted.arguments)
+                return one.id, one.name or one.id[:8], MachineCall(wanted.name, codec.encode(call))
         raise CtlError(f"machine {quote(target.machine)} is not present: see 'flotilla status'")
+
+    async def _authorize_build(self, call: calls.BuildImage) -> tuple[str, ...] | None:
+        """Return the grants to which a machine has to keep a build; None for that of an administrator."""
+        require_access(name := find_builder(call.tag))
+        if get_client().role is Role.ADMIN:
+            return None
+        grants = (await self._applications.guard.access.read()).list_grants(name)
+        require_grants(name, list_build_needs(call, name), grants)
+        return tuple(grants)
 
     async def _find_replica(self, wanted: calls.StreamRequest, needs_spec: bool) -> tuple[str, str, MachineCall]:
         target, spec = wanted.target, ""
         if not APPLICATION_NAME.fullmatch(target.application):
             raise CtlError(f"{quote(target.application)} is not a name of an application: see 'flotilla ls'")
         state = require_application(await self._applications.store.state(target.application))
+        await self._applications.require_within_grants(state)
         places = [
             one for one in list_placed(state, target.service, target.index) if target.machine in ("", one[1].machine)
         ]
@@ -119,6 +152,6 @@ class WebSockets:
             deployment = Deployment.from_json(state.release.description)
             if not (service := deployment and deployment.service(unit.service)):
                 raise CtlError(f"service {target.service} is not in the current release: run 'flotilla up' first")
-            spec = build_spec(service).to_json()
+            spec = build_spec(service).belonging_to(target.application).to_json()
         call = MachineCall(wanted.name, wanted.arguments, unit.name, spec)
         return replica.machine, state.machine_name(replica.machine), call

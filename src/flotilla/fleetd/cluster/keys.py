@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from ...common.config import DEFAULT_PREFIX
+from ...common.config import DEFAULT_PREFIX, name_audit_prefix
 
 #: Kinds of keys that name a machine and then something of it.
 OF_MACHINES = ("assign", "state", "metadata", "volume", "found", "snapshot", "cut", "job")
@@ -26,6 +26,15 @@ class Keys:
     @property
     def notices(self) -> str:
         return f"{self.prefix}notices"
+
+    @property
+    def access(self) -> str:
+        return f"{self.prefix}access"
+
+    @property
+    def audit(self) -> str:
+        """The prefix of the audit log. It is beside the others, as the engine keeps all of those in memory."""
+        return name_audit_prefix(self.prefix)
 
     def unit(self, name: str) -> str:
         return f"{self.prefix}unit/{name}"

@@ -143,6 +143,8 @@ class Machine:
     """Nothing is placed here and what is here goes away; kept apart from the presence record."""
     name: str = ""
     """That of the host."""
+    api_address: str = ""
+    """``HOST:PORT`` at which its API listens with TLS; "": it does not."""
     certificates_end: int = 0
     """When the first of its certificates ends, in seconds since the epoch; 0: not told."""
     protocol: int = PROTOCOL
@@ -482,7 +484,7 @@ def decode_etcd_members(key: str, text: bytes | str) -> dict[str, bool]:
 def encode_machine(machine: Machine) -> str:
     always = ("boot_id", "cpus", "id", "ip", "memory", "metadata", "nonce", "protocol", "version")
     if_any = ["booted", "certificates_end", "name", "podman", "faults", "recovering", "warnings", "written", "floating"]
-    if_any.append("stream_certificate")
+    if_any += ["stream_certificate", "api_address"]
     return _dump({key: getattr(machine, key) for key in always}, **{key: getattr(machine, key) for key in if_any})
 
 
@@ -508,4 +510,5 @@ def decode_machine(key: str, machine_id: str, text: bytes | str) -> Machine:
         podman=_text(key, record, "podman"),
         protocol=int(_number(key, record, "protocol")),
         stream_certificate=_text(key, record, "stream_certificate"),
+        api_address=_text(key, record, "api_address"),
     )

@@ -38,7 +38,7 @@ log = logging.getLogger(__name__)
 #: Kinds of keys whose change needs no new plan.
 NOT_FOR_PLACEMENT = (
     *("announce", "ask", "answer", "notices", "application", "release"),
-    *("peer", "endpoints", "requests", "network", "snapshot", "cut", "job", "protection", "found"),
+    *("peer", "endpoints", "requests", "network", "snapshot", "cut", "job", "protection", "found", "access"),
 )
 
 GATHER = 0.01  # seconds in which changes that come together are planned together

@@ -63,7 +63,9 @@ class Notice:
     @property
     def summary(self) -> str:
         """What viewers and metrics get in place of the text."""
-        return self.text if self.public else f"{self.key} needs attention: 'fleetctl notices' tells an operator why"
+        return (
+            self.text if self.public else f"{self.key} needs attention: 'fleetctl notices' tells an administrator why"
+        )
 
     @property
     def key(self) -> str:

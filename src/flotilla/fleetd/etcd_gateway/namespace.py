@@ -6,12 +6,11 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Iterator
 from typing import Any
 
 from ... import etcd as e
-from ...common.network import APPLICATION_KEYS
+from ...common.network import APPLICATION_KEYS, derive_lease_tag
 from .protobuf import Message
 
 #: Messages in a request that name a key, by the fields that hold them.
@@ -45,7 +44,7 @@ class Namespace:
     def __init__(self, application: str) -> None:
         self.prefix = f"{APPLICATION_KEYS}{application}/".encode()
         self.end = e.prefix_end(self.prefix.decode())
-        self._tag = int.from_bytes(hashlib.sha256(self.prefix).digest()[:4], "big") >> 1 or 1
+        self._tag = derive_lease_tag(application)
 
     def lease(self, number: int) -> int:
         """Return the id of a lease of its own. The upper half of an id says whose it is, so no record is needed."""

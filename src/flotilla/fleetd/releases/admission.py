@@ -16,11 +16,16 @@ from dataclasses import replace
 from itertools import chain
 from typing import NamedTuple
 
+from ...client.access import AccessList
 from ...common import protocol
+from ...common.image_names import find_builder, format_kept_name, is_kept_name, kept_name
+from ...common.machine_calls import InspectImages, ListResources
 from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.protection import RestorePlan
-from ...common.releases import ACTIVE, DEPLOYED, FAILED, Application, ReleaseStatus
+from ...common.releases import ACTIVE, DEPLOYED, FAILED, Application, ClusterState, ImagePin, ReleaseStatus
 from ...plan import backups, clones, partial, planner, rollback, secrets
+from ...plan.access.authorization import Permit, require_grants
+from ...plan.access.needs import Need
 from ...plan.errors import PlanError
 from ...plan.release import Known, ReleasePlan, list_served_certificates
 from ...plan.render.files import ClusterFile, files_of
@@ -42,6 +47,25 @@ ATTEMPTS = 20
 AskMachines = Callable[[MachineRequest], Awaitable[Sequence[MachineReport]]]
 
 
+class Rights(NamedTuple):
+    """What decides whether a request is allowed.
+
+    :ivar read_held: for a deployer, what returns the grants of a state's application, or raises DeniedError
+    """
+
+    access: AccessList = AccessList()
+    read_held: Callable[[ClusterState], Awaitable[Sequence[str]]] | None = None
+
+    async def apply_to(self, request: ReleaseRequest, state: ClusterState) -> Permit:
+        """Return what a request may have. A deployer may remove an application whatever that has."""
+        held = await self.read_held(state) if self.read_held and not request.remove else None
+        return Permit(state, self.access, held)
+
+
+#: Those of the leader's own requests.
+UNRESTRICTED = Rights()
+
+
 class Prepared(NamedTuple):
     """A request with the values of its secrets, the files that it needs, and what is known so far."""
 
@@ -51,7 +75,10 @@ class Prepared(NamedTuple):
 
 
 class Admission:
-    """Answers requests for plans and releases. Both may raise ConflictError, FileError, VersionError and EtcdError."""
+    """Answers requests for plans and releases.
+
+    Both may raise DeniedError, ConflictError, FileError, VersionError and EtcdError.
+    """
 
     def __init__(self, store: ReleaseStore, ask_machines: AskMachines) -> None:
         self._store = store
@@ -59,13 +86,14 @@ class Admission:
         self._ask_machines = ask_machines
         self._reports: dict[tuple[str, str, MachineRequest], Sequence[MachineReport]] = {}
 
-    async def plan(self, name: str, request: ReleaseRequest) -> ReleasePlan:
+    async def plan(self, name: str, request: ReleaseRequest, rights: Rights = UNRESTRICTED) -> ReleasePlan:
         """Return what a request would do to an application, or why it would be refused. Nothing is changed."""
         try:
             await _validate(name, request)
             snapshot = await self._read_snapshot(name, request)
             request = await _isolate(request, snapshot)
-            plan = await self._plan(await self._prepare(request, snapshot), snapshot, None)
+            permit = await rights.apply_to(request, snapshot.state)
+            plan = await self._plan(await self._prepare(request, snapshot, permit), snapshot, None, permit)
         except PlanError as error:
             return ReleasePlan(errors=error.args)
         if not (plan.changes or plan.refusals):  # the client goes on to judge by what it has read whether all is up
@@ -74,21 +102,23 @@ class Admission:
             _check_versions(snapshot.image)
         return plan
 
-    async def release(self, name: str, request: ReleaseRequest) -> Application:
+    async def release(self, name: str, request: ReleaseRequest, rights: Rights = UNRESTRICTED) -> Application:
         """Plan a request, store its release, and return the new history. Raises PlanError if it is refused.
 
         A request that is repeated makes no second release.
         """
         await _validate(name, request)
-        return await self.store_release(name, request)
+        return await self.store_release(name, request, rights=rights)
 
-    async def store_release(self, name: str, request: ReleaseRequest, copy: RestorePlan | None = None) -> Application:
+    async def store_release(
+        self, name: str, request: ReleaseRequest, copy: RestorePlan | None = None, rights: Rights = UNRESTRICTED
+    ) -> Application:
         """Do the same for a request that is valid, as the leader's own are. A new clone begins with ``copy``."""
         for _attempt in range(ATTEMPTS):
             snapshot = await self._read_snapshot(name, request)
             if any(one.token == request.token for one in snapshot.state.application.releases):
                 return snapshot.state.application
-            if history := await self._try_release(await _isolate(request, snapshot), snapshot, copy):
+            if history := await self._try_release(await _isolate(request, snapshot), snapshot, copy, rights):
                 return history
         raise PlanError(f"other releases came first during {ATTEMPTS} attempts to store this one: deploy again")
 
@@ -97,7 +127,7 @@ class Admission:
         return await self._store.read_snapshot(name, *of_global_data)
 
     async def _try_release(
-        self, request: ReleaseRequest, snapshot: Snapshot, copy: RestorePlan | None
+        self, request: ReleaseRequest, snapshot: Snapshot, copy: RestorePlan | None, rights: Rights
     ) -> Application | None:
         """Return the new history, or None if the cluster has changed since the snapshot."""
         _check_versions(snapshot.image)
@@ -107,7 +137,8 @@ class Admission:
         if lock := snapshot.image.get_protection(application.name).lock:
             raise ConflictError(lock)
         _check_base(application, request)
-        plan = await self._plan(prepared := await self._prepare(request, snapshot), snapshot, copy)
+        permit = await rights.apply_to(request, snapshot.state)
+        plan = await self._plan(prepared := await self._prepare(request, snapshot, permit), snapshot, copy, permit)
         if plan.refusals or plan.questions:
             raise PlanError(*plan.refusals, *plan.questions)
         if plan.takeover:
@@ -135,21 +166,24 @@ class Admission:
             return await self._secrets.inherit(name, deploy.clone.source, chain(*used.values()), dry_run)
         return (await self._secrets.read(name))[0]
 
-    async def _prepare(self, request: ReleaseRequest, snapshot: Snapshot) -> Prepared:
+    async def _prepare(self, request: ReleaseRequest, snapshot: Snapshot, permit: Permit) -> Prepared:
         """Return a request with the values of its secrets, its files, and what it takes of stored ones."""
         known = Known(snapshot.state)
         if request.deploy:
-            return await self._prepare_deploy(request, request.deploy, known)
+            return await self._prepare_deploy(request, request.deploy, known, permit)
         if request.apply_secrets:
             return await self._prepare_secrets(request, known)
         return Prepared(request, [], known)
 
-    async def _prepare_deploy(self, request: ReleaseRequest, deploy: Deploy, known: Known) -> Prepared:
+    async def _prepare_deploy(self, request: ReleaseRequest, deploy: Deploy, known: Known, permit: Permit) -> Prepared:
         deployment, name = deploy.deployment, known.state.application.name
         if deploy.only:
             old = Deployment.from_json(known.state.release.description) or Deployment(name)
             deployment, staying = await asyncio.to_thread(partial.keep_others, deployment, old, deploy.only)
             known = replace(known, staying=staying)
+        deployment = await asyncio.to_thread(permit.admit, deployment, request, [one.name for one in known.staying])
+        if permit.held is not None:
+            await self._require_own_builds(deploy, known.state, permit.held)
         if templates := await asyncio.to_thread(secret_uses.extract_templates, deployment):
             used = {user: secret_uses.list_used(one) for user, one in templates.items()}
             values = await self._read_secrets(name, deploy, used)
@@ -159,6 +193,22 @@ class Admission:
             known = replace(known, secrets=secrets.record_versions(templates, values))
         files = [*await asyncio.to_thread(files_of, deployment), *secrets.build_template_files(templates)]
         return Prepared(replace(request, deploy=replace(deploy, deployment=deployment)), files, known)
+
+    async def _require_own_builds(self, deploy: Deploy, state: ClusterState, held: Sequence[str]) -> None:
+        """Raise DeniedError for an image that another application has built, unless this one has built the same."""
+        name, had = state.application.name, {kept_name(one.pinned) for one in state.release.images}
+        pins = (*deploy.images, *(ImagePin(one.image, one.image) for one in deploy.deployment.services))
+        kept = (replace(one, pinned=kept_name(one.pinned)) for one in pins)  # by which a machine finds a digest too
+        if not (new := [one for one in kept if is_kept_name(one.pinned) and one.pinned not in had]):
+            return
+        built = (one for release in await self._store.releases() for one in release.images if one.built_from)
+        theirs = {one.pinned.rpartition(":")[2] for one in built if find_builder(one.built_from) != name}
+        for pin in (one for one in new if one.pinned.rpartition(":")[2] in theirs):
+            is_own = find_builder(pin.built_from) == name
+            reports = await self._ask_machines(MachineRequest.of(InspectImages((pin.built_from,)))) if is_own else ()
+            results = (image.content for one in reports for image in one.get(InspectImages).values())
+            if pin.pinned not in (format_kept_name(pin.pinned, content) for content in results):
+                require_grants(name, [Need(f"image={pin.pinned}", f"the image {pin.reference}")], held)
 
     async def _prepare_secrets(self, request: ReleaseRequest, known: Known) -> Prepared:
         templates = await self._secrets.read_templates(known.state.release)
@@ -170,14 +220,23 @@ class Admission:
         known = replace(known, renamed=renamed, secrets=secrets.record_versions(templates, values))
         return Prepared(request, [file for files in named.values() for file in files.values()], known)
 
-    async def _plan(self, prepared: Prepared, snapshot: Snapshot, copy: RestorePlan | None) -> ReleasePlan:
+    async def _plan(
+        self, prepared: Prepared, snapshot: Snapshot, copy: RestorePlan | None, permit: Permit
+    ) -> ReleasePlan:
         """Plan, and again with the machines' reports if the release needs anything new of them."""
         request, known = prepared.request, await self._read_known(prepared, snapshot)
         if request.deploy and request.deploy.clone and not known.state.own_units:
             known = await self._read_source(known, request.deploy.clone.source, snapshot.image, copy)
         plan = await asyncio.to_thread(planner.plan_request, request, known)
-        if question := planner.choose_preflight(request, plan, known.state):
+        if request.roll_back or request.scale:
+            await asyncio.to_thread(permit.check_release, plan.release)
+        question = planner.choose_preflight(request, plan, known.state)
+        if request.deploy and permit.held is not None and {*plan.release.volumes} - {*known.state.release.volumes}:
+            question = question or MachineRequest.of(ListResources())
+        if question:
             reports = await self._ask(known.state.application.name, request, question)
+            assert request.deploy is not None
+            await asyncio.to_thread(permit.check_volumes, request.deploy.deployment, reports)
             plan = await asyncio.to_thread(planner.plan_request, request, replace(known, reports=reports))
         return plan
 

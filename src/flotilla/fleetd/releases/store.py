@@ -182,7 +182,9 @@ class ReleaseStore:
         await record_volumes(self.etcd, self.keys, volumes[_VOLUMES_AT_ONCE:])
         release = history.with_inherited_watch(release, application, snapshot.state.release)
         new = history.with_new_release(application, replace(status, created=int(time.time()), monitor=release.monitor))
-        new = replace(new, clone=clone or new.clone)
+        had = {one.service: application.since.get(one.service, 0) for one in snapshot.state.own_units}
+        since = {one.service: had.get(one.service, new.releases[-1].created) for one in release.units}
+        new = replace(new, clone=clone or new.clone, since=since)
         writes = self._release_writes(application, new, release)
         # A rollback removes its release, which no guard sees; it has written the network before.
         guards = [e.if_unchanged_since(self.keys.all(kind), snapshot.revision) for kind in ("release", "network")]

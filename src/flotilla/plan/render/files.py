@@ -106,8 +106,8 @@ def user_of_template(name: str) -> str:
 def fill_backup_file(text: str, values: Mapping[str, str]) -> str:
     """Return the content of :func:`build_backup_file` with the values of its secrets. Raises KeyError, ValueError."""
     content = json.loads(text)
-    content["location"] = fill_location(content["location"], values)
-    return json.dumps(map_texts(content, lambda one: fill_text(one, values)), sort_keys=True)
+    filled = map_texts(content, lambda one: fill_text(one, values))
+    return json.dumps({**filled, "location": fill_location(content["location"], values)}, sort_keys=True)
 
 
 def build_backup_file(application: str, backup: BackupSettings) -> ClusterFile:
@@ -115,6 +115,23 @@ def build_backup_file(application: str, backup: BackupSettings) -> ClusterFile:
     variables = {**{key: str(value) for key, value in backup.environment.items()}, "RESTIC_PASSWORD": backup.password}
     content = {"location": backup.locate_repository(application), "environment": variables}
     return ClusterFile(name_backup_file(application), json.dumps(content, sort_keys=True), "0400")
+
+
+def read_backup_file(application: str, text: str) -> BackupSettings:
+    """Return the repository and the variables in the content of :func:`build_backup_file`.
+
+    Raises KeyError, TypeError and ValueError for any other text.
+    """
+    content = json.loads(text)
+    variables, location = dict(content["environment"]), str(content["location"])
+    settings = BackupSettings(
+        target=location.removesuffix(f"/{application}"),
+        password=variables.pop("RESTIC_PASSWORD"),
+        environment=variables,
+    )
+    if json.loads(build_backup_file(application, settings).content) != content:
+        raise ValueError(f"these are no backup settings of {application}")
+    return settings
 
 
 def proxy_files(application: str, proxy: Proxy) -> dict[str, ClusterFile]:

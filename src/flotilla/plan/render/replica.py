@@ -65,6 +65,7 @@ def build_spec(service: Service) -> ReplicaSpec:
         is_job=service.ends,
         namespaces=sorted(service.namespaces),
         namespace_unit=service.namespace_unit,
+        file_groups=service.file_groups,
     )
 
 

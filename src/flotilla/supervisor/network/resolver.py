@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from ipaddress import IPv4Network, ip_address
+from ipaddress import IPv4Network, ip_address, ip_network
 from pathlib import Path
 
 import dns.exception
@@ -24,7 +24,7 @@ import dns.rdatatype
 import dns.reversename
 import dns.rrset
 
-from ...common.network import Endpoint
+from ...common.network import Endpoint, NetworkService
 from ...fleetd.runtime.rate_limit import RateLimit
 from . import names, queries
 from .holding import HeldQueries
@@ -69,6 +69,14 @@ def _is_private(view: View, question: dns.rrset.RRset) -> bool:
     return view.is_container(str(address)) or address in IPv4Network(view.settings.service_range)
 
 
+def _list_servers(view: View, service: NetworkService) -> list[str]:
+    """Return a service's own DNS servers, but for those in the cluster's network that it may not connect to."""
+    ranges = view.settings.container_range, view.settings.service_range
+    inner = {one for one in service.dns if any(ip_address(one) in ip_network(some) for some in ranges)}
+    allowed = {*map(view.address_of, view.reachable(service.name))} if inner else set()
+    return [one for one in service.dns if one not in inner - allowed]
+
+
 def answer(view: View, source: str, query: dns.message.Message) -> dns.message.Message | Sequence[str]:
     """Return the response to a container's query, or else the addresses of the servers to ask. Raises DNSException."""
     response, client = dns.message.make_response(query, recursion_available=True), view.local.get(source)
@@ -84,7 +92,7 @@ def answer(view: View, source: str, query: dns.message.Message) -> dns.message.M
     elif service.internal or _is_private(view, question):
         response.set_rcode(dns.rcode.NXDOMAIN)
     else:
-        return service.dns or machine_settings("nameserver") or ["127.0.0.1"]
+        return _list_servers(view, service) or machine_settings("nameserver") or ["127.0.0.1"]
     response.flags |= dns.flags.AA
     return response
 

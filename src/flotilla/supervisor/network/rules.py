@@ -11,7 +11,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from typing import NamedTuple
 
-from ...common.network import BRIDGE, ETCD_GATEWAY_PORT, MESH, PORTS_LINK, PORTS_LINK_PORT, RELAY_ADDRESS, RESOLVER_PORT
+from ...common.network import (
+    BRIDGE,
+    CLOUD_METADATA,
+    ETCD_GATEWAY_PORT,
+    MESH,
+    PORTS_LINK,
+    PORTS_LINK_PORT,
+    RELAY_ADDRESS,
+    RESOLVER_PORT,
+)
 from . import queries
 from .view import View
 
@@ -23,9 +32,6 @@ _PORTS_LINK, _ALL_OURS = f'"{PORTS_LINK}"', f'{{ "{BRIDGE}", "{MESH}", "{PORTS_L
 UNTRACKED_MARK = 0x47000000
 SYN = "tcp flags & (syn | ack | rst) == syn"
 _DNS = "meta l4proto { tcp, udp } th dport"
-#: Where clouds tell a machine its user-data and credentials: most at link-local addresses; Alibaba, Azure and Oracle's
-#: first cloud at the others.
-CLOUD_METADATA = ("169.254.0.0/16", "100.100.100.200", "168.63.129.16", "192.0.0.192")
 # br_netfilter shows the other chains no frame with a VLAN tag, which a container's kernel takes all the same.
 _PLAIN_FRAMES = (
     "ether type != { ip, arp } drop",

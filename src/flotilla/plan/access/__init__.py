@@ -1,0 +1,7 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a deployer may ask of the cluster, and what an administrator has granted and limited. Pure.
+
+``docs/access.md`` has the rules.
+"""
