@@ -21,7 +21,7 @@ from shop import WEB, Shop, send
 from support.wait import wait
 
 from flotilla.cli.fleetctl.main import main as fleetctl
-from flotilla.client.access import DONE, REFUSED, AuditEntry
+from flotilla.client.access import ACCEPTED, REFUSED, AuditEntry
 from flotilla.client.access_keys import make_key, read_key
 from flotilla.common import protocol
 from flotilla.etcd import EtcdError
@@ -51,7 +51,7 @@ def test_one_command_gives_a_key_that_deploys_and_operates(
         shop.ok("down", "--volumes", "--yes")
     assert not any(shop.cluster.volumes.values())
     entries = read_audit(shop, "-p", "shop")
-    assert {(one["who"], one["address"], one["result"]) for one in entries} == {("ci", "127.0.0.1", DONE)}
+    assert {(one["who"], one["address"], one["result"]) for one in entries} == {("ci", "127.0.0.1", ACCEPTED)}
     assert {one["action"] for one in entries} >= {
         "secret",
         "up",
@@ -100,7 +100,9 @@ def test_a_key_that_is_not_valid_gets_a_sentence_and_changes_nothing(shop: Shop,
         assert "flotilla access add" in said
         assert key[-30:-10] not in said
     assert shop.cluster.units() == {}
-    assert {one["who"] for one in read_audit(shop) if one["result"] == REFUSED} == {"unknown"}
+    refusals = [one for one in read_audit(shop) if one["result"] == REFUSED]
+    assert {(one["who"], one["action"]) for one in refusals} == {("unknown", "authenticate")}
+    assert any("'old' was removed" in one["error"] for one in refusals)
 
 
 def test_a_key_is_a_private_file_or_a_named_cluster(shop: Shop, keys: Keys, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -256,11 +258,17 @@ def test_a_stream_is_recorded_with_its_program_and_without_its_arguments(shop: S
     streams = [
         (one["application"], one["detail"], one["result"]) for one in read_audit(shop) if one["action"] == "exec"
     ]
-    assert streams == [("shop", "web psql", DONE), ("other", "web sh", REFUSED)]
+    assert streams == [("shop", "web psql", ACCEPTED), ("other", "web sh", REFUSED)]
+
+
+def test_only_files_that_change_are_recorded_and_not_the_record_of_a_git_job(shop: Shop) -> None:
+    for name, more in (("a/one", {}), ("a/one", {}), ("a/two", {"dryRun": True}), ("deploy-shop-state/record", {})):
+        assert send(shop, "PUT", "/files", {"name": name, "content": "YQ==", "versioned": False, **more})[0] == 200
+    assert [(one["action"], one["detail"]) for one in read_audit(shop)] == [("store file", 'file="a/one"')]
 
 
 def test_nobody_pushes_out_the_entries_of_others(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(audit, "KEPT", {REFUSED: 5, DONE: 10})
+    monkeypatch.setattr(audit, "KEPT", {REFUSED: 5, ACCEPTED: 10})
     monkeypatch.setattr(audit, "TRIM_EVERY", 1)
     log = audit.Audit(shop.cluster.store.etcd, shop.cluster.store.keys)
 
@@ -269,8 +277,8 @@ def test_nobody_pushes_out_the_entries_of_others(shop: Shop, monkeypatch: pytest
             shop.cluster.call(lambda: log.add(replace(AuditEntry(time.time(), who, "exec"), result=result), who))
         wait("the writer's end", 30, lambda: log._task is not None and log._task.done(), pause=0.02)
 
-    add(2, "alice", DONE)
-    for result in (REFUSED, DONE) * 3:
+    add(2, "alice", ACCEPTED)
+    for result in (REFUSED, ACCEPTED) * 3:
         add(9, "mallory", result)
     kept = [(one.who, one.result) for one in shop.cluster.run(log.read())]
-    assert {one: kept.count(one) for one in kept} == {("alice", DONE): 2, ("mallory", DONE): 8, ("mallory", REFUSED): 5}
+    assert {one: kept.count(one) for one in kept} == {("alice", ACCEPTED): 2, ("mallory", ACCEPTED): 8, ("mallory", REFUSED): 5}

@@ -20,6 +20,8 @@ OLDEST_UPGRADABLE = 2
 HEADER = "Flotilla-Version"
 #: In the requests of a git job: the application whose deployer it is, in place of an administrator.
 GIT_JOB_HEADER = "Flotilla-Git-Job"
+#: The file in the group ``JOB-state`` in which a git job notes what it has deployed.
+GIT_RECORD = "record"
 #: The status of an answer that refuses for the sake of versions ("Upgrade Required").
 REFUSED = 426
 #: Holds the :class:`Version` that site.yml has given a machine.

@@ -15,8 +15,8 @@ VIEW, DEPLOY, ADMIN = ROLES = ("view", "deploy", "admin")
 ALL = "*"
 #: Seconds for which a key is valid, unless it is made with another lifetime.
 KEY_SECONDS = 90 * 86400
-#: The results of an entry of the audit log.
-DONE, FAILED, REFUSED = "done", "failed", "refused"
+#: The results of an entry of the audit log. They are those of the request: a release may fail later.
+ACCEPTED, FAILED, REFUSED = "accepted", "failed", "refused"
 
 
 @dataclass(frozen=True)
@@ -99,7 +99,7 @@ class AuditEntry:
     :ivar who: as the server knows the client: a key's name, a certificate's, or ``USER@MACHINE``
     :ivar address: of a client that has come over TCP
     :ivar action: such as "release" or "exec"
-    :ivar result: DONE, FAILED or REFUSED; ``error`` says why
+    :ivar result: ACCEPTED, FAILED or REFUSED; ``error`` says why
     """
 
     time: float
@@ -107,7 +107,7 @@ class AuditEntry:
     action: str
     application: str = ""
     detail: str = ""
-    result: str = DONE
+    result: str = ACCEPTED
     error: str = ""
     address: str = ""
 

@@ -31,7 +31,6 @@ from ..common.sd_notify import notify
 
 #: In place of a playbook: the job deploys compose files or a folder of Quadlets itself.
 COMPOSE, QUADLETS = "flotilla.cluster.compose", "flotilla.cluster.quadlets"
-RECORD = "record"
 GIT_SECONDS = 600.0
 OWN_FLEETD = " (unix:///run/fleet.sock)"  # whom a module has asked, which is no news
 MOST = 500  # characters of one reason
@@ -228,12 +227,12 @@ class Deployer:
         self._playbook = playbook
         self._settings = settings.name.partition("@")[2]
         self._state = state
-        path = state / RECORD
+        path = state / protocol.GIT_RECORD
         self.record = read_record(path.read_text() if path.is_file() else "")
 
     def _remember(self, record: Record) -> None:
         content = base64.b64encode(json.dumps(asdict(record), sort_keys=True).encode()).decode()
-        name = f"{self._state.name}/{RECORD}"
+        name = f"{self._state.name}/{protocol.GIT_RECORD}"
         self._session.client.put_file({"name": name, "content": content, "mode": "0400", "versioned": False})
         self.record = record
 

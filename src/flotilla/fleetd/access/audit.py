@@ -17,7 +17,7 @@ from dataclasses import replace
 from typing import Any
 
 from ... import etcd as e
-from ...client.access import DONE, REFUSED, AuditEntry
+from ...client.access import ACCEPTED, REFUSED, AuditEntry
 from ..cluster.keys import Keys
 from ..cluster.model import RecordError, decode_record, encode_record
 from ..runtime.rate_limit import RateLimit
@@ -26,7 +26,7 @@ from ..runtime.tasks import cancel_and_wait
 log = logging.getLogger(__name__)
 
 #: How many entries are kept of refusals, and of all others.
-KEPT = {REFUSED: 1000, DONE: 5000}
+KEPT = {REFUSED: 1000, ACCEPTED: 5000}
 #: A fleetd removes old entries when it has written this many.
 TRIM_EVERY = 100
 #: Seconds in which entries are gathered for one transaction, and between two tries of it.
@@ -72,7 +72,7 @@ class Audit:
 
     def add(self, entry: AuditEntry, client: str) -> None:
         """Have an entry stored in a moment. ``client`` is its author, or "" for any that the cluster does not know."""
-        kind = REFUSED if entry.result == REFUSED else DONE
+        kind = REFUSED if entry.result == REFUSED else ACCEPTED
         if len(self._waiting[kind]) >= KEPT[kind] or (kind == REFUSED and not self._admits_refusal(client)):
             return
         texts: dict[str, Any] = {

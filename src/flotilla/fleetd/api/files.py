@@ -10,6 +10,7 @@ import binascii
 
 from aiohttp import web
 
+from ...common.protocol import GIT_RECORD
 from ...common.unit.name import quote
 from ..cluster.files import File, FileError, FileStore
 from .answers import ApiError, json_answer
@@ -41,16 +42,20 @@ class Files:
             raise ApiError(400, "give an object with name and content, which are text")
         name = body["name"]
         CONNECTION.get().what = f"file={quote(name)}"
+        entry, dry_run = CONNECTION.get().entry, body.get("dryrun") is True
+        entry.action = "store file"
         try:
             content = base64.b64decode(body["content"], validate=True)
         except binascii.Error:
             raise ApiError(400, f"the content of file {quote(name)} is not base64") from None
         file = File(name, content, str(body.get("mode") or "0444"))
         try:
-            stored, changed = await self.store.put(file, body.get("versioned") is not False, body.get("dryrun") is True)
+            stored, changed = await self.store.put(file, body.get("versioned") is not False, dry_run)
         except FileError as exc:
             raise ApiError(400, str(exc)) from None
         CONNECTION.get().what = f"file={quote(stored)}"
+        # a git job's releases have entries of their own
+        entry.is_change = changed and not dry_run and not stored.endswith(f"-state/{GIT_RECORD}")
         return json_answer({"name": stored, "changed": changed})
 
     async def reencrypt(self, request: web.Request) -> web.Response:

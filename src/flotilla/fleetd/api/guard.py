@@ -13,7 +13,7 @@ from contextlib import asynccontextmanager
 
 from aiohttp import hdrs, web
 
-from ...client.access import DONE, FAILED, REFUSED, AuditEntry
+from ...client.access import ACCEPTED, FAILED, REFUSED, AuditEntry
 from ...client.access_keys import name_key
 from ...common import protocol
 from ...common.unit.name import APPLICATION_NAME, quote
@@ -109,6 +109,7 @@ class Guard:
         try:
             key = find_valid_key(await self.access.read(), text.strip(), time.time())
         except InvalidKeyError as error:
+            connection.entry.action = "authenticate"
             raise ApiError(401, str(error)) from None
         connection.admit(Client(Role[key.role.upper()], False, key.name, origin, peer.address, False, key.applications))
         with self.access.guard(key, connection.abort):
@@ -136,11 +137,11 @@ class Guard:
             self._add(action, REFUSED, " ".join(message.split()))
         elif client.role and (is_write if connection.entry.is_change is None else connection.entry.is_change):
             # another error may quote a value
-            self._add(action, DONE if status < 400 else FAILED, "" if status < 400 else f"status {status}")
+            self._add(action, ACCEPTED if status < 400 else FAILED, "" if status < 400 else f"status {status}")
 
     async def record_stream(self, refusal: str = "") -> None:
         """Record a stream before it is opened, or its refusal. Raises EtcdError unless etcd has the former then."""
-        self._add("stream", REFUSED if refusal else DONE, " ".join(refusal.split()))
+        self._add("stream", REFUSED if refusal else ACCEPTED, " ".join(refusal.split()))
         if self._audit and not refusal:
             try:
                 await self._audit.flush()
