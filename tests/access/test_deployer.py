@@ -136,6 +136,21 @@ def test_a_build_and_its_labels_give_nothing_of_others(team: Team, number: int) 
         team.lab.fleetctl(f"undrain {' '.join(others)}")
 
 
+def test_volumes_without_a_record_stay_with_their_application(team: Team) -> None:
+    """Those of a global service have none. It runs on docker and on podman."""
+    web = {**script(f"echo >>/data/starts; {IDLE}"), "volumes": ["all:/data"], "deploy": {"mode": "global"}}
+    team.describe(web, volumes={"all": {}})
+    for _count in range(2):
+        team.flotilla("up", "--monitor=0")
+        team.flotilla("down")
+    assert team.flotilla("volume", "ls").count("shop_all") == len(team.lab.hosts)
+    team.flotilla("up", "--monitor=0")
+    team.flotilla("down", "--volumes", "--yes")
+    team.lab.on(team.lab.hosts[0], "docker volume create shop_all")
+    assert "volume=shop_all" in team.flotilla("up", fails=True)
+    team.lab.on(team.lab.hosts[0], "docker volume rm shop_all")
+
+
 #: The rows of what once gave a deployer root or the data of others, each with the grant that it needs now.
 ROWS: list[tuple[dict[str, Any], dict[str, Any], str]] = [
     *(({key: "host"}, {}, key) for key in ("pid", "ipc", "uts", "cgroup", "userns_mode", "network_mode")),

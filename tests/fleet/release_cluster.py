@@ -111,6 +111,7 @@ class ReleaseCluster:
         self.pulls: list[tuple[str, str]] = []
         self.holders = "abc"
         self.volumes: dict[str, set[str]] = {letter: set() for letter in "abc"}
+        self.owners: dict[str, str] = {}
         self.tasks: list[Task] = []
         self.snapshots: dict[tuple[str, str], StoredSnapshot] = {}
         self.obstacles: dict[str, str] = {}
@@ -246,7 +247,8 @@ class ReleaseCluster:
             case ListUnhealthyUnits():
                 return replace(report, errors=self.health_errors).with_result(ListUnhealthyUnits, self.unhealthy)
             case ListResources():
-                return report.with_result(ListResources, Resources(volumes=tuple(sorted(self.volumes[letter]))))
+                found = Resources(volumes=tuple(sorted(self.volumes[letter])), owners=self.owners)
+                return report.with_result(ListResources, found)
         return self._answer_about_network(letter, call, report)
 
     def _answer_about_network(self, letter: str, call: object, report: MachineReport) -> MachineReport:
@@ -277,7 +279,10 @@ class ReleaseCluster:
         match call:
             case data.ListData():
                 snapshots = tuple(one for key, one in self.snapshots.items() if key[0] == letter)
-                return data.Inventory(tuple(data.FoundVolume(name, size=2**20) for name in sorted(here)), snapshots)
+                found = (
+                    data.FoundVolume(one, size=2**20, application=self.owners.get(one, "")) for one in sorted(here)
+                )
+                return data.Inventory(tuple(found), snapshots)
             case data.CheckStandbys(needs):
                 names, obstacle = (one.application for one in needs), self.obstacles.get(letter, "")
                 return {name: data.StandbyReport((letter, name) in self.snapshots, (), obstacle) for name in names}

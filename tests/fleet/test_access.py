@@ -105,6 +105,13 @@ def test_a_key_that_is_not_valid_gets_a_sentence_and_changes_nothing(shop: Shop,
     assert any("'old' was removed" in one["error"] for one in refusals)
 
 
+def test_an_empty_key_is_named(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    monkeypatch.setenv("FLEETCTL_ACCESS_KEY", "")
+    monkeypatch.delenv("FLEETCTL_ENDPOINT", raising=False)
+    assert fleetctl(["list-units"]) != 0
+    assert "FLEETCTL_ACCESS_KEY is empty" in capsys.readouterr().err
+
+
 def test_a_key_is_a_private_file_or_a_named_cluster(shop: Shop, keys: Keys, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(shop.folder))
     key = keys.add("bob", "view")
@@ -183,6 +190,19 @@ def test_what_an_administrator_has_deployed_gives_a_deployer_nothing(shop: Shop,
     assert shop.runs(2)
 
 
+def test_a_volume_without_a_record_belongs_to_the_application_that_it_was_made_for(shop: Shop, keys: Keys) -> None:
+    shop.cluster.volumes["a"] = {"shop_data", "shop_old"}
+    shop.cluster.owners = {"shop_data": "shop_x", "shop_old": "shop"}
+    shop.write(1, "db: {image: 'db:1', volumes: ['data:/data']}")
+    with keys.using(keys.add("ci", "deploy", "shop")):
+        assert "volume=shop_data" in shop.refused("up")
+        shop.refused("volume", "rm", "--yes", "shop_data")
+        shop.ok("volume", "rm", "--yes", "shop_old")
+        shop.cluster.owners["shop_data"] = "shop"
+        shop.ok("up")
+    assert shop.cluster.volumes["a"] == {"shop_data"}
+
+
 def test_a_clone_needs_a_grant_that_names_its_source(shop: Shop, keys: Keys) -> None:
     shop.ok("-p", "shop", "secret", "set", "--generate", "WORD")
     shop.up(1, web="environment: {A: $WORD}")
@@ -223,6 +243,7 @@ def test_limits_are_shared_and_hold_for_scaling_and_new_applications(shop: Shop)
         ("add c/i --role=view", 1, "letters"),
         ("add ci --role=view --for=soon", 2, "duration"),
         ("grant shop privilegd", 1, "is no grant"),
+        ("grant shop ports=80", 1, "is no grant"),
         ("grant shop port=http", 1, "names no port"),
         ("grant shop host=a --remove", 1, "has no grant"),
         ("limit shop memory=much", 2, "memory is 'much'"),
@@ -281,4 +302,8 @@ def test_nobody_pushes_out_the_entries_of_others(shop: Shop, monkeypatch: pytest
     for result in (REFUSED, ACCEPTED) * 3:
         add(9, "mallory", result)
     kept = [(one.who, one.result) for one in shop.cluster.run(log.read())]
-    assert {one: kept.count(one) for one in kept} == {("alice", ACCEPTED): 2, ("mallory", ACCEPTED): 8, ("mallory", REFUSED): 5}
+    assert {one: kept.count(one) for one in kept} == {
+        ("alice", ACCEPTED): 2,
+        ("mallory", ACCEPTED): 8,
+        ("mallory", REFUSED): 5,
+    }

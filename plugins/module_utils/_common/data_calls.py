@@ -26,12 +26,17 @@ _NOTHING: Mapping[str, Any] = MappingProxyType({})
 
 @dataclass(frozen=True)
 class FoundVolume:
-    """A volume or folder that a machine has. ``size`` is in bytes, and 0 if it was not measured."""
+    """A volume or folder that a machine has.
+
+    :ivar size: in bytes, and 0 if it was not measured
+    :ivar application: that it was made for, if it says so
+    """
 
     name: str
     marker: Optional[Marker] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
     is_empty: bool = False
     size: int = 0
+    application: str = ""
 
 
 @dataclass(frozen=True)

@@ -53,6 +53,7 @@ class Resources:
     :ivar missing_programs: the Debian packages that would bring them
     :ivar volumes: names of all but ``copies``, and those of the folders asked for that hold anything
     :ivar copies: names of the volumes with a project's files that the cluster has not recorded as data
+    :ivar owners: for each volume that says so, the application that it was made for
     """
 
     missing_programs: tuple[str, ...] = ()
@@ -60,6 +61,7 @@ class Resources:
     listeners: tuple[Listener, ...] = ()
     containers: tuple[ForeignContainer, ...] = ()
     copies: tuple[str, ...] = ()
+    owners: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

@@ -34,6 +34,9 @@ POOL_FOLDER, POOL_UNIT = "/var/lib/flotilla/pool", "flotilla-pool.service"
 MARKER = "flotilla.json"
 #: Has a file for each volume of a machine that has got files of a project, and of which the cluster has no record.
 UNRECORDED = "/var/lib/flotilla/volumes/unrecorded"
+#: The label of a volume with the application that it was made for. It lasts as long as the volume, which a record
+#: does not: one that has stayed empty has none, nor has that of a global service. No description can set it.
+OWNER_LABEL = "flotilla.application"
 #: Seconds after which the leader tries a standby copy again.
 STANDBY_RETRY = 15.0
 #: What a row of ``volume ls`` is, unless it is STANDBY: data with a record, of a global service, or of nobody known.

@@ -37,7 +37,7 @@ from ..common.data_calls import (
 from ..common.image_names import kept_name
 from ..common.unit.claim import Claim
 from ..common.unit.records import SYSTEM_FOLDERS
-from ..common.volumes import UNRECORDED, VOLUME_NAME, Marker, is_folder, is_old_copy, size_text
+from ..common.volumes import OWNER_LABEL, UNRECORDED, VOLUME_NAME, Marker, is_folder, is_old_copy, size_text
 from . import pool
 from .foreign_containers import is_foreign
 from .images import images
@@ -77,14 +77,17 @@ def _list_marked_folders() -> Iterator[str]:
 def list_data(call: ListData) -> Inventory:
     """Return all data of this machine. Copies of a project's files that nobody has written to are none."""
     snapshots = tuple(one.content for one in pool.read_snapshots())
-    storages = [Storage(one["Name"], one) for one in _inspect_volumes() if VOLUME_NAME.fullmatch(one["Name"])]
+    volumes = [one for one in _inspect_volumes() if VOLUME_NAME.fullmatch(one["Name"])]
+    owners = {one["Name"]: (one.get("Labels") or {}).get(OWNER_LABEL, "") for one in volumes}
+    storages = [Storage(one["Name"], one) for one in volumes]
     storages = [one for one in storages if one.marker() or not Path(UNRECORDED, one.name).exists()]
     storages += [one for one in map(Storage, sorted({*call.folders, *_list_marked_folders()})) if one.path]
     found, end = [], time.monotonic() + MEASURE_SECONDS
     for number, one in enumerate(storages):
         seconds = (end - time.monotonic()) / min(len(storages) - number, 3)
         size = one.size(math.ceil(seconds)) if call.measure and seconds > 0 and one.is_plain else 0
-        found.append(FoundVolume(one.name, None if one.has_lost_its_disk() else one.marker(), one.is_empty(), size))
+        marker = None if one.has_lost_its_disk() else one.marker()
+        found.append(FoundVolume(one.name, marker, one.is_empty(), size, owners.get(one.name, "")))
     pool.reclaim()
     return Inventory(tuple(found), snapshots)
 

@@ -47,7 +47,8 @@ class ReplicaSpec:
     :ivar needs_health_check: whether an image without one is an error
     :ivar is_job: whether it runs to completion; each run gets a new container
     :ivar namespaces: those that it shares with the container of the unit ``namespace_unit``: network, pid, ipc
-    :ivar file_groups: the groups of the cluster's files that it may get; its reader adds that of its application
+    :ivar file_groups: the groups of the cluster's files that it may get beside that of its application
+    :ivar application: its reader sets that, by where the spec is stored
     """
 
     service: str
@@ -65,6 +66,7 @@ class ReplicaSpec:
     namespaces: Sequence[str] = ()
     namespace_unit: str = ""
     file_groups: Sequence[str] = ()
+    application: str = ""
 
     @property
     def network_mode(self) -> str:
@@ -85,8 +87,12 @@ class ReplicaSpec:
         return [path for path in self.paths if path.startswith(f"{FILES}/")]
 
     def belonging_to(self, application: str) -> ReplicaSpec:
-        """Return the spec with the right to the files of its application."""
-        return replace(self, file_groups=(*self.file_groups, application))
+        """Return the spec as one of an application, whose files it may get."""
+        return replace(self, application=application)
+
+    def find_owner(self, volume: str) -> str:
+        """Return its application if a volume is named after that, else ""."""
+        return self.application if volume.startswith(f"{self.application}_") else ""
 
     def to_json(self) -> str:
         return json.dumps(codec.encode(self), sort_keys=True)

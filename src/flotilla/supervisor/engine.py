@@ -20,6 +20,7 @@ import aiohttp
 from ..client.stream_calls import Command, Size
 from ..common.machine_calls import EngineVersion
 from ..common.network import BRIDGE, ENGINE_NETWORK, GATEWAY_MODE, MESH, Peer
+from ..common.volumes import OWNER_LABEL
 from ..fleetd.host.docker_api import SOCKET, is_podman
 from ..spec.container import Mount
 from .inspection import JOINS_LABEL, LEASE_LABEL, Inspection, parse_inspection
@@ -208,13 +209,14 @@ class Engine:
         known = await self._ask("GET", f"/v4.0.0/libpod/images/{quote(image)}/json")
         return dict(known.get("Healthcheck") or {}) if isinstance(known, dict) else {}
 
-    async def provide_volume(self, mount: Mount) -> str:
-        """Create the volume of a mount unless it exists, and return its folder."""
+    async def provide_volume(self, mount: Mount, owner: str = "") -> str:
+        """Create the volume of a mount unless it exists, and return its folder. ``owner`` is its application."""
         # for a missing one podman would inspect another whose name begins with this
         listed = await self._ask("GET", "/volumes", filters=json.dumps({"name": [mount.source]}))
         known = next((one for one in (listed or {}).get("Volumes") or () if one["Name"] == mount.source), None)
         options = dict(one.partition("=")[::2] for one in mount.options)
-        body = {"Name": mount.source, "Driver": mount.driver, "DriverOpts": options}
+        labels = {OWNER_LABEL: owner} if owner else {}
+        body = {"Name": mount.source, "Driver": mount.driver, "DriverOpts": options, "Labels": labels}
         return _pick(known or await self._exchange("POST", "/volumes/create", body, {}, SECONDS), "Mountpoint")
 
     async def remove_volume(self, name: str) -> None:
@@ -344,11 +346,11 @@ class Engine:
                 found.append(await self._ask("GET", f"/containers/{_pick(one, 'Id')}/json"))
         return list(filter(None, found))
 
-    async def list_volumes(self) -> list[str]:
-        """Return the names of all volumes."""
+    async def list_volumes(self) -> dict[str, str]:
+        """Map the name of each volume to the application that it was made for, or to ""."""
         if not isinstance(listed := await self._ask("GET", "/volumes"), dict) or "Volumes" not in listed:
             raise OSError("the container engine does not list its volumes")
-        return [_pick(one, "Name") for one in listed["Volumes"] or ()]
+        return {_pick(one, "Name"): (one.get("Labels") or {}).get(OWNER_LABEL, "") for one in listed["Volumes"] or ()}
 
     async def events(self) -> AsyncIterator[str]:
         """Yield "" once events flow, and then the id of each container that has changed."""

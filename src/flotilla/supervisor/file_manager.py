@@ -67,9 +67,10 @@ class FileManager:
         self._watched: dict[str, ProjectVolume] = {}
         self.written: dict[str, str] = {}
 
-    async def _provide_volume(self, name: str) -> str:
+    async def _provide_volume(self, name: str, spec: ReplicaSpec) -> str:
         # podman would give it to the container's user (findings/podman-volume-first-mount-owner.sh)
-        return await self._engine.provide_volume(Mount(name, "", options=("o=uid=0,gid=0",) * is_podman()))
+        mount = Mount(name, "", options=("o=uid=0,gid=0",) * is_podman())
+        return await self._engine.provide_volume(mount, spec.find_owner(name))
 
     async def provide_mounts(self, spec: ReplicaSpec) -> list[Mount]:
         """Make what has to exist before a container is created, and return the mounts that its ``config`` lacks."""
@@ -77,7 +78,7 @@ class FileManager:
         for files in spec.project_files:
             async with self._locks[files.volume]:
                 if files.volume:
-                    await self._provide_volume(files.volume)
+                    await self._provide_volume(files.volume, spec)
                 else:
                     # podman would take noexec over from /run
                     mounts.append(
@@ -90,7 +91,7 @@ class FileManager:
         is_exclusive = False
         for files in (one for one in spec.project_files if one.volume):
             async with self._locks[files.volume]:
-                volume = _open_volume(await self._provide_volume(files.volume))
+                volume = _open_volume(await self._provide_volume(files.volume, spec))
                 await _run_to_end(volume.check, files)
                 is_exclusive |= not (files.is_data or files.is_concurrent) and await _run_to_end(volume.is_written)
         return is_exclusive
@@ -103,7 +104,7 @@ class FileManager:
         said = []
         for files in (one for one in spec.project_files if one.volume):
             async with self._locks[files.volume]:
-                root = await self._provide_volume(files.volume)
+                root = await self._provide_volume(files.volume, spec)
                 self._note_copy(files, root)
                 paths = [*_list_mount_points(spec, files.volume)], volume_parts.list_mounted(files.volume)
                 said += await _run_to_end(_open_volume(root).deliver, files, *paths, may_go_back)

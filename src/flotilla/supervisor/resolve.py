@@ -58,8 +58,9 @@ def _expand_specifiers(text: str, unit: str, machine: str) -> str:
 
 def _check_files(spec: ReplicaSpec) -> None:
     """Raise OSError if a spec names a file of the cluster that belongs to another application."""
+    groups = (spec.application, *spec.file_groups)
     for path in (posixpath.normpath(f"/{one.lstrip('/')}") for one in spec.paths):
-        if path.startswith(f"{FILES}/") and path.removeprefix(f"{FILES}/").partition("/")[0] not in spec.file_groups:
+        if path.startswith(f"{FILES}/") and path.removeprefix(f"{FILES}/").partition("/")[0] not in groups:
             raise OSError(f"{path} is a file of another application: have an administrator deploy this one")
 
 
@@ -145,9 +146,12 @@ async def provide_mounts(spec: ReplicaSpec, engine: Engine, lock: asyncio.Lock) 
             mounts.append(replace(mount, source=installed().relocated(mount.source)))
             await asyncio.to_thread(_provide_path, mounts[-1])
             continue
-        if mount.source and (mount.options or mount.driver != "local"):
+        # One with options may be any folder of the machine, so it is not its application's to use again.
+        is_plain = not mount.options and mount.driver == "local"
+        owner = spec.find_owner(mount.source) if is_plain else ""
+        if mount.source and (owner or not is_plain):
             async with lock:
-                await engine.provide_volume(mount)
+                await engine.provide_volume(mount, owner)
         mounts.append(
             Mount(volume_parts.provide_mount_point(mount), mount.target, mount.read_only) if mount.part else mount
         )

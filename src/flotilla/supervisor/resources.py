@@ -54,6 +54,7 @@ async def list_resources(engine: Engine) -> Resources:
         missing_programs=tuple(package for package, program in PROGRAMS.items() if not shutil.which(program)),
         volumes=tuple(sorted({*volumes} - copies)),
         copies=tuple(sorted(copies)),
+        owners={name: owner for name, owner in volumes.items() if owner},
         listeners=tuple(one for kind, text in sockets.items() for one in _find_listeners(kind, text, containers)),
         containers=tuple(describe_foreign(containers)),
     )

@@ -32,6 +32,9 @@ def complete_options(options: Options, environment: Mapping[str, str]) -> None:
 
         environment = settings(cluster)
     from_environment(options, GLOBAL_FLAGS, environment, ENVIRONMENT)
+    # CI sets a secret that it lacks to an empty text
+    if environment.get(f"{ENVIRONMENT}ACCESS_KEY") == "" and not options.given & {"access-key", "endpoint", "tunnel"}:
+        raise UsageError(f"{ENVIRONMENT}ACCESS_KEY is empty: set it to a key from 'flotilla access add', or unset it")
 
 
 def read_words(argv: list[str]) -> tuple[str, Options, list[str]]:

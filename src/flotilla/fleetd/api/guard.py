@@ -59,7 +59,7 @@ def check_rule(request: web.Request, resource: str) -> None:
     connection, rule = CONNECTION.get(), find_rule(request.method, resource)
     if (client := connection.client).role < rule.role:
         connection.entry.application = request.match_info.get("name", "") if rule.scope is Scope.NAMED else ""
-        raise ApiError(403, explain_role(client, f"{request.method} of {resource}", rule.role))
+        raise ApiError(403, explain_role(client, f"this request ({request.method} {resource})", rule.role))
     if rule.scope is Scope.NAMED:
         require_access(request.match_info["name"])
     elif rule.scope is Scope.CLUSTER and client.role is not Role.ADMIN:

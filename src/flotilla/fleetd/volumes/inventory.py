@@ -158,9 +158,8 @@ class _Reconciler:
         elif not (noted and noted.id and noted.name == found.name and self._claim(noted, found.size)):
             volume = known or Volume(found.name, self._machine, noted.application if noted else "")
             owners = (self._users.units[name].application for name in self._users.list_global_users(volume))
-            self.result.found.append(
-                replace(volume, application=next(owners, volume.application), size=found.size or volume.size)
-            )
+            owner = next(owners, volume.application or ("" if noted else found.application))
+            self.result.found.append(replace(volume, application=owner, size=found.size or volume.size))
 
     def check_snapshots(self, snapshots: Collection[StoredSnapshot]) -> None:
         """A snapshot that the cluster has forgotten is listed again. Only a person starts from it."""

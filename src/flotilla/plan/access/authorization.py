@@ -148,6 +148,7 @@ class Permit:
                 raise PlanError(*errors)
 
     def check_volumes(self, deployment: Deployment, reports: Sequence[MachineReport]) -> None:
-        """Check that no volume which is new to the application is on a machine already, and so is somebody else's."""
-        found = {name for one in reports for name in one.get(ListResources).volumes}
+        """Check that no volume which is new to the application is on a machine already, made for somebody else."""
+        having = (one.get(ListResources) for one in reports)
+        found = {name for one in having for name in one.volumes if one.owners.get(name) != deployment.name}
         self._require(one for one in self._list_needs(deployment, found) if one.grant.startswith("volume="))

@@ -13,6 +13,7 @@ from fnmatch import fnmatchcase
 from ...spec.container import ContainerConfig
 from ...spec.proxy import Acme
 from ...spec.service import Service
+from .needs import list_grantless_keys
 
 ROOT = "root on the machines, and with that the data and secrets of all applications"
 #: What each grant gives away that is not named after a key of a description.
@@ -30,8 +31,9 @@ GIVES = {
     "build.network": "connections to all containers and to the cloud's metadata service, from a build",
     "build.syntax": "the images and build caches of all applications",
 }
-#: The same for the keys that do not give ``ROOT``.
+#: The same for those that are. Nobody has judged any other key.
 _OF_KEYS = {
+    **dict.fromkeys(("privileged", "pid", "network_mode", "security_opt", "device_cgroup_rules", "floating"), ROOT),
     "devices": "that device; a disk gives root on the machines",
     "gpus": "the machines' accelerators",
     "cap_add": "that capability; those such as SYS_ADMIN and SYS_MODULE give root on the machines",
@@ -43,7 +45,7 @@ _OF_KEYS = {
         "precedence over other applications",
     ),
 }
-_OTHER_KEYS = ("accept_proxy", "floating", "driver_opts", "backup.environment", "constraints.conflicts")
+_OTHER_KEYS = ("accept_proxy", "floating", "driver_opts", "backup.environment", "constraints.conflicts", "ulimits")
 _WITH_PATTERNS = ("host", "clone", "network", "service", "volume", "image", "name")
 _PORTS = re.compile(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(/udp|/sctp)?")
 _WORD_MAX = 500
@@ -52,7 +54,12 @@ _WORD_MAX = 500
 def list_keys() -> set[str]:
     """Return all keys that a grant can have."""
     fields = (one.name for kind in (ContainerConfig, Service) for one in dataclasses.fields(kind))
-    return {*GIVES, *_OTHER_KEYS, *fields, *(f"acme.{one.name}" for one in dataclasses.fields(Acme))}
+    return {
+        *GIVES,
+        *_OTHER_KEYS,
+        *{*fields} - list_grantless_keys(),
+        *(f"acme.{one.name}" for one in dataclasses.fields(Acme)),
+    }
 
 
 def find_error(grant: str) -> str:
@@ -73,8 +80,9 @@ def explain_grant(grant: str) -> str:
     key, _equals, value = grant.partition("=")
     if not value and key in ("path", "devices", "cap_add", "backup"):
         return ROOT
-    text = GIVES.get(key) or _OF_KEYS.get(key, ROOT)
-    return text if value else text.replace("that ", "any ")
+    if not (text := GIVES.get(key) or _OF_KEYS.get(key)):
+        return f"whatever that key allows, which may be {ROOT}"
+    return text if value or text == ROOT else text.replace("that ", "any ")
 
 
 def _covers_ports(granted: str, needed: str) -> bool:

@@ -33,7 +33,7 @@ def _list_volumes(units: Iterable[StoredUnit]) -> set[str]:
 
 
 class Names:
-    """The names of the application of a state. ``found`` are the volumes that machines have, if they were asked."""
+    """The names of the application of a state. ``found`` are others' volumes that machines have, if asked."""
 
     def __init__(self, state: ClusterState, found: Collection[str] = ()) -> None:
         self.application, self._state, self._found = state.application.name, state, found

@@ -268,7 +268,7 @@ RULES: Mapping[type, Mapping[str, Rule]] = {
         "hostname": _judge_hostname,
         "ipc": _matching("private|shareable|none"),
         "labels": _judge_labels,
-        "log_driver": _matching("json-file|local|none"),
+        "log_driver": _matching("journald|json-file|local|none"),
         "log_options": _matching("max-size|max-file|compress"),
         "network_mode": _matching("none"),
         "oom_kill_disable": _within(0, 0),
@@ -329,8 +329,17 @@ RULES: Mapping[type, Mapping[str, Rule]] = {
 }
 #: What users call the keys of these sections, before the key's name.
 _PATHS = {Acme: "acme.", BackupSettings: "backup.", Constraints: "constraints."}
+#: What users call these keys.
+_SPELLINGS = {"log_driver": "logging.driver", "log_options": "logging.options", "env_file": "environment_files"}
 #: These are not sections that have rules: the first is part of ``Service.config``, and the others are judged whole.
 _WHOLE = ("compose_config", "devices", "ports", "trees")
+
+
+def list_grantless_keys() -> set[str]:
+    """Return the keys of a service that no grant is named after: they are free, or need one of another name."""
+    rules = (*RULES[Service].items(), *RULES[ContainerConfig].items())
+    of_others = ("ports", "env_file", "container_name", "hostname", "networks", "uses")
+    return {*of_others, *(name for name, rule in rules if rule is _any)}
 
 
 def _list_given(record: Any) -> Iterator[tuple[str, Any]]:
@@ -345,13 +354,15 @@ def _list_given(record: Any) -> Iterator[tuple[str, Any]]:
 def _judge(record: Any, context: Context, owner: str, section: str = "") -> Iterator[Need]:
     if isinstance(record, (Service, Proxy)):
         owner, section = f"{type(record).__name__.lower()} {record.name}", ""
+    if isinstance(record, Listen) and record.service:  # the proxy of ports is in no file
+        owner, section = f"service {record.service}", "ports or listen"
     if isinstance(record, Service):
         context = context._replace(service=record)
         yield from _judge(record.config, context, owner)
     context, rules = context._replace(record=record), RULES.get(type(record), {})
     for name, value in _list_given(record):
         key = f"{_PATHS.get(type(record), '')}{name}"
-        place = f"{owner}: {key if type(record) in _PATHS else section or name}"
+        place = f"{owner}: {key if type(record) in _PATHS else section or _SPELLINGS.get(name, name)}"
         for grant in rules[name](value, context) if name in rules else [""]:
             yield Need(f"{key}{grant}" if grant[:1] in ("", "=") else grant, place)
         for inner in (value if isinstance(value, (list, tuple)) else [value]) if name in rules else ():
