@@ -61,6 +61,7 @@ def test_one_command_gives_a_key_that_deploys_and_operates(
         "stop",
         "start",
         "down",
+        "volume rm",
     }
 
 
@@ -226,6 +227,7 @@ def test_limits_are_shared_and_hold_for_scaling_and_new_applications(shop: Shop)
     assert (shop.spec().config.mem_limit, shop.spec().config.cpus) == (256 * 2**20, 0.33)
     assert shop.spec("shop-db@1.service").config.mem_limit == 512 * 2**20
     assert "limited to memory=1 GiB" in shop.refused("scale", "web=3")
+    assert [one["action"] for one in read_audit(shop) if one["result"] == REFUSED] == ["scale"]
     assert "limited to applications=1" in shop.refused("-p", "shed", "up")
     shop.write(1, "db: {image: 'db:1', scale: 3}")
     assert "limited to replicas=4" in shop.refused("up")

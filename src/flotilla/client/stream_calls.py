@@ -131,6 +131,8 @@ class BuildImage(StreamCall):
     """
 
     name = "build-image"
+    #: The status of a build that its machine has refused, as it lacks a grant.
+    REFUSED: ClassVar[int] = 77
     tag: str
     options: tuple[str, ...] = ()
     contexts: tuple[str, ...] = ()

@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from typing import IO
 
 from ..client.api import Client
-from ..client.errors import CtlError, UsageError
+from ..client.errors import CtlError, ForbiddenError, UsageError
 from ..client.session import Session
 from ..client.stream_calls import BuildImage, Target, decode_message
 from ..client.streams import Stream, write_to
@@ -164,4 +164,8 @@ def build_from_input(_session: Session, _arguments: list[str]) -> int:
     if call.grants is None:
         signal.signal(signal.SIGPIPE, signal.SIG_DFL)
         os.execvp("sh", _build_command(build))
-    return _run_confined(build, call.grants)
+    try:
+        return _run_confined(build, call.grants)
+    except ForbiddenError as error:
+        print(error, file=sys.stderr)
+        return BuildImage.REFUSED

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import IO
 
-from ..client.errors import CtlError
+from ..client.errors import CtlError, ForbiddenError
 from ..common.image_names import find_builder
 from ..common.network import CLOUD_METADATA
 from ..compose.context import FILES, SECRETS, name_dockerfile, name_folder
@@ -70,7 +70,7 @@ def _check_dockerfile(text: bytes, build: Build, grants: Sequence[str]) -> None:
             find_builder(build.name), list_dockerfile_needs(text.decode(errors="replace"), build.options), grants
         )
     except DeniedError as error:
-        raise CtlError(str(error)) from None
+        raise ForbiddenError(str(error)) from None
 
 
 def copy_archive(source: IO[bytes], target: IO[bytes], build: Build, grants: Sequence[str]) -> None:

@@ -55,13 +55,14 @@ class AccessHandlers:
         """Replace the list of that revision. Keys whose names are new are made, and the others keep their secrets."""
         wanted, before = changes.normalize(await record_body(request, AccessList)), await self._guard.access.read()
         dry_run, entry = request.query.get("dryRun", "") in ("1", "true"), CONNECTION.get().entry
+        entry.action = "access"
         if errors := list(changes.find_errors(wanted, before, time.time())):
             raise ApiError(422, "; ".join(errors))
         issued = await self._issue([one.name for one in wanted.keys if not before.find_key(one.name)])
         digests = {one.name: one.digest for one in before.keys} | {n: digest_key(text) for n, text in issued.items()}
         after = replace(wanted, keys=tuple(replace(one, digest=digests[one.name]) for one in wanted.keys))
         lines = changes.list_changes(before, after)
-        entry.action, entry.detail, entry.is_change = "access", "; ".join(lines), bool(lines) and not dry_run
+        entry.detail, entry.is_change = "; ".join(lines), bool(lines) and not dry_run
         CONNECTION.get().what = f"changes={len(lines)} dry_run={dry_run}"
         is_current = wanted.revision == before.revision
         if not is_current or (after != before and not dry_run and not await self._guard.access.write(after)):

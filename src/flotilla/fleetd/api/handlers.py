@@ -92,12 +92,13 @@ class Handlers:
         CONNECTION.get().what = " ".join(
             f"{machine}/{key}={quote(value) if value else '(removed)'}" for machine, key, value in changes
         )
+        entry = CONNECTION.get().entry
+        entry.action, entry.is_change = "metadata", not all(find_label_owner(key) for _machine, key, _value in changes)
         for machine, key, value in changes if get_client().role is not Role.ADMIN else ():
             if not find_label_owner(key) or value != "yes":  # a deployment notes which machines have its images
                 require_admin("a change of a machine's metadata")
             require_access(find_label_owner(key))
             await self._present(machine)
-            CONNECTION.get().entry.is_change = False
         if changes:
             await self.registry.patch_metadata(changes)
         return web.Response(status=204, content_type="application/json")

@@ -115,7 +115,7 @@ class SecretHandlers:
                 )
                 if change.dry_run or after == known or await self._store.write(name, after, revision):
                     break
-            entry.detail = ", ".join(changed)
+            entry.detail = ", ".join(f"{'set' if one in after.values else 'rm'} {one}" for one in changed)
             CONNECTION.get().what += f" secrets={quote(','.join(changed))} dry_run={change.dry_run}"
             return record_answer(SecretList(await self._store.describe(name, after, state.release), tuple(changed)))
 

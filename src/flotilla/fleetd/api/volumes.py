@@ -24,7 +24,7 @@ from ...plan.render.files import name_backup_file
 from ..protection.requests import Requests
 from ..volumes.leader import WorkError
 from ..volumes.users import RefusedError
-from .access import Role, explain_scope
+from .access import explain_scope
 from .answers import ApiError
 from .applications import WAIT_SECONDS, read_number
 from .bodies import check_volume, record_answer, record_body
@@ -91,17 +91,18 @@ class Volumes:
             one for one in await self._registry.volumes.statuses() if get_client().sees(one.volume.application)
         )
 
-    async def _require_owner(self, machine: str, name: str) -> None:
-        """Raise ApiError unless a volume is of an application of the client."""
+    async def _require_owner(self, machine: str, name: str) -> str:
+        """Return the application of a volume, or "". Raises ApiError unless the client may remove it."""
         volumes = (one.volume for one in await self._registry.volumes.statuses())
         # the copy of a project's files has no record, and its name has the application's before the last "_"
         unrecorded = name.rpartition("_")[0] if "/" not in name else ""
         owner = next((one.application for one in volumes if one.key == (machine, name)), None)
-        if owner is None and unrecorded:
+        if owner is None and unrecorded and not get_client().sees_all:
             report = await self._registry.ask(machine, MachineRequest.of(ListResources()))
             owner = unrecorded if name not in report.get(ListResources).volumes and not report.failure else ""
         if not get_client().sees(owner or ""):
             raise ApiError(403, explain_scope(get_client(), f"the volume {name}"))
+        return owner or ""
 
     async def put(self, request: web.Request) -> web.Response:
         """Make the record of data that a client has brought to a machine."""
@@ -111,10 +112,10 @@ class Volumes:
         return web.Response(status=204)
 
     async def delete(self, request: web.Request) -> web.Response:
-        CONNECTION.get().entry.action = "volume rm"
-        if get_client().role is not Role.ADMIN:
-            await self._require_owner(*_queried(request))
-        await _unless_refused(self._registry.volumes.remove(*_queried(request)))
+        entry, (machine, name) = CONNECTION.get().entry, _queried(request)
+        entry.action, entry.detail = "volume rm", f"{name} on machine {machine[:8]}"
+        entry.application = await self._require_owner(machine, name)
+        await _unless_refused(self._registry.volumes.remove(machine, name))
         return web.Response(status=204)
 
     async def post_move(self, request: web.Request) -> web.Response:

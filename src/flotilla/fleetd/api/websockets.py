@@ -37,6 +37,14 @@ from .registry import Registry
 
 audit = logging.getLogger("flotilla.audit")
 
+#: The command that the audit log names for each call, if that is not the call's own name.
+_COMMANDS = {
+    **dict.fromkeys((calls.IsFolder.name, calls.ReadArchive.name, calls.WriteArchive.name), "cp"),
+    **dict.fromkeys((calls.ExportVolume.name, calls.ImportVolume.name), "volume cp"),
+    calls.Forward.name: "port-forward",
+    calls.BuildImage.name: "build",
+}
+
 
 class _Client:
     """A WebSocket as a ``Channel``."""
@@ -107,12 +115,15 @@ class WebSockets:
         except OSError as error:
             return await finish(client, calls.End(error=f"{name} does not answer: {error}"))
         with closing(link):
-            return await relay(client, link, name)
+            end = await relay(client, link, name)
+        if end and (call.name, end.status) == (calls.BuildImage.name, calls.BuildImage.REFUSED):
+            await self._applications.guard.record_stream("its Dockerfile needs a grant")
+        return None
 
     async def _find(self, wanted: calls.StreamRequest, call: calls.StreamCall) -> tuple[str, str, MachineCall]:
         """Return the id and the name of a call's machine, and what that is sent."""
         target, entry = wanted.target, CONNECTION.get().entry
-        entry.action, entry.detail = call.name, _describe(call, target)
+        entry.action, entry.detail = _COMMANDS.get(call.name, call.name), _describe(call, target)
         if isinstance(call, calls.ReplicaCall):
             require_access(target.application)
             return await self._find_replica(wanted, needs_spec=isinstance(call, calls.Run))

@@ -140,8 +140,11 @@ async def answer(channel: Channel, work: Callable[[], Coroutine[Any, Any, int]])
     await finish(channel, end)
 
 
-async def relay(client: Channel, machine: Channel, name: str) -> None:
-    """Pass messages both ways until the end. ``name`` is what the client is told has gone, if ``machine`` does."""
+async def relay(client: Channel, machine: Channel, name: str) -> calls.End | None:
+    """Pass messages both ways until the end, and return that; None if the client has gone before.
+
+    ``name`` is what the client is told has gone, if ``machine`` does.
+    """
 
     async def pass_input() -> None:
         while True:
@@ -160,7 +163,9 @@ async def relay(client: Channel, machine: Channel, name: str) -> None:
             await client.send(kind, content)
 
     with suppress(GoneError):  # the client's doing
-        await finish(client, await run_beside(pass_output(), pass_input()))
+        await finish(client, end := await run_beside(pass_output(), pass_input()))
+        return end
+    return None
 
 
 async def send_output(channel: Channel, kind: int, read: Callable[[int], Awaitable[bytes]]) -> None:

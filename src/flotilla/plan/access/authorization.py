@@ -32,15 +32,15 @@ _KEPT = ("host=", "port=", "backup=", "acme.directory_url=")
 _SHOWN = 20
 
 
-def explain_needs(application: str, needs: Sequence[Need], beginning: str = "Nothing was changed.") -> str:
+def explain_needs(application: str, needs: Sequence[Need], beginning: str, advice: str) -> str:
     """Return the refusal of what an application is not granted, with the command that grants it."""
     shown = list({one.grant: one for one in needs}.values())[:_SHOWN]
     command = shlex.join(["flotilla", "access", "grant", application, *(one.grant for one in shown)])
     return "\n".join(
         [
-            f"{beginning} {application} lacks grants that only an administrator can give:",
+            f"Nothing was changed. {beginning}:",
             *(f"- {one.place} needs {one.grant}, which gives {explain_grant(one.grant)}" for one in shown),
-            f"Remove that, or ask an administrator to run: {command}",
+            f"{advice} to run: {command}",
         ]
     )
 
@@ -48,7 +48,8 @@ def explain_needs(application: str, needs: Sequence[Need], beginning: str = "Not
 def require_grants(application: str, needs: Iterable[Need], grants: Collection[str]) -> None:
     """Raise DeniedError unless these grants cover all needs."""
     if missing := [one for one in needs if not is_granted(one.grant, grants)]:
-        raise DeniedError(explain_needs(application, missing))
+        beginning = f"{application} lacks grants that only an administrator can give"
+        raise DeniedError(explain_needs(application, missing, beginning, "Remove that, or ask an administrator"))
 
 
 def list_held(state: ClusterState, access: AccessList) -> list[str]:
@@ -63,8 +64,8 @@ def list_held(state: ClusterState, access: AccessList) -> list[str]:
     # a name that became another's later gives nothing that the application has not had
     needs = [one for one in needs if not one.grant.startswith("name=")]
     if beyond := [one for one in needs if not one.grant.startswith(_KEPT) and not is_granted(one.grant, grants)]:
-        beginning = f"Only an administrator may change {name} or enter its containers, as its current release has more."
-        raise DeniedError(explain_needs(name, beyond, beginning))
+        beginning = f"{name} runs with more than it is granted, so a deployer may not change it or enter its containers"
+        raise DeniedError(explain_needs(name, beyond, beginning, "Ask an administrator to deploy it without that, or"))
     # a route for *.example does not hold all names that match it
     return [*grants, *(one.grant.replace("*", "[*]") for one in needs if one.grant.startswith(_KEPT))]
 
@@ -111,7 +112,7 @@ def share_files(deployment: Deployment, grants: Collection[str] | None) -> Deplo
 
 @dataclass(frozen=True)
 class Permit:
-    """What a release of a state's application may have. Its methods raise DeniedError, and PlanError for a limit.
+    """What a release of a state's application may have. Its methods raise DeniedError, also for a limit.
 
     :ivar held: what :func:`list_held` returns, if a deployer asks; None for an administrator
     """
@@ -127,16 +128,21 @@ class Permit:
     def _list_needs(self, deployment: Deployment, found: Collection[str] = ()) -> Iterator[Need]:
         yield from list_needs(deployment, Names(self.state, found))
 
+    def _require_limits(self, deployment: Deployment, hint: str = "") -> None:
+        if errors := list(find_excess(deployment, self.access.find_limits(deployment.name), self.state)):
+            raise DeniedError("\n- ".join(["Nothing was changed.", *errors]) + hint)
+
     def admit(self, deployment: Deployment, request: ReleaseRequest, staying: Collection[str]) -> Deployment:
-        """Return a request's deployment within the application's limits; the services ``staying`` are not changed."""
+        """Return a request's deployment within the application's limits; the services ``staying`` are not changed.
+
+        Raises PlanError too, for a network that another application has.
+        """
         assert request.deploy is not None
         self._require(chain(list_request_needs(request.deploy, request.policy), self._list_needs(deployment)))
         limits = self.access.find_limits(deployment.name)
         deployment = share_files(share_limits(deployment, limits, self.state, staying), self.held)
-        if errors := [
-            *find_excess(deployment, limits, self.state),
-            *find_intruders(deployment, self.state, self.access),
-        ]:
+        self._require_limits(deployment)
+        if errors := list(find_intruders(deployment, self.state, self.access)):
             raise PlanError(*errors)
         return deployment
 
@@ -144,8 +150,8 @@ class Permit:
         """Check a release that is made of a stored one, by a rollback or with other numbers of replicas."""
         if deployment := Deployment.from_json(release.description):
             self._require(self._list_needs(deployment))
-            if errors := list(find_excess(deployment, self.access.find_limits(deployment.name), self.state)):
-                raise PlanError(*errors)
+            hint = "\nOnly 'flotilla up' shares memory and processors anew: set deploy.replicas in the file for that."
+            self._require_limits(deployment, hint)
 
     def check_volumes(self, deployment: Deployment, reports: Sequence[MachineReport]) -> None:
         """Check that no volume which is new to the application is on a machine already, made for somebody else."""
