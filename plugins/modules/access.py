@@ -17,6 +17,7 @@ extends_documentation_fragment:
   - flotilla.cluster._attributes
   - flotilla.cluster._attributes.actiongroup_fleet
   - flotilla.cluster._fleet
+  - flotilla.cluster._fleet.retry
 attributes:
   check_mode:
     support: full

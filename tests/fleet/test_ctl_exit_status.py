@@ -92,6 +92,7 @@ JUDGED_ELSEWHERE = {
     "machine-request": "test_machine_request.py",
     "begin-run": "../replicas/test_ordinary_days.py",
     "build": "../replicas/test_images.py",
+    "deploy-commit": "../git/test_pushes.py",
     "volume-archive": "../volumes/test_volumes.py",
 }
 

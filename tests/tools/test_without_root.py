@@ -52,7 +52,7 @@ def test_a_person_gets_a_certificate_as_the_readme_of_role_pki_says(home: Path) 
     certificate.verify_directly_issued_by(
         x509.load_pem_x509_certificate((home / "people/fleet-api-ca.crt").read_bytes())
     )
-    assert set(certificate.subject.rfc4514_string().split(",")) == {"CN=bob", "O=fleet:viewer"}
+    assert set(certificate.subject.rfc4514_string().split(",")) == {"CN=bob", "O=fleet:view"}
     key = (home / "people/bob.key").stat()
     assert (key.st_uid, key.st_mode & 0o777) == (home.stat().st_uid, 0o400)
 
