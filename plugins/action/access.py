@@ -77,7 +77,7 @@ def _prepare_folder(folder: str) -> None:
 class ActionModule(ClusterAction):
     """The action that DOCUMENTATION of the module describes."""
 
-    CONNECTION: t.ClassVar[tuple[str, ...]] = (*ClusterAction.CONNECTION, "timeout")
+    OF_CONNECTION: t.ClassVar[tuple[str, ...]] = (*ClusterAction.OF_CONNECTION, "timeout")
     ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {
         "keys": {"type": "list", "elements": "dict", "options": _KEY},
         "grants": {"type": "dict"},

@@ -21,6 +21,7 @@ from ...src.flotilla.plan.validation import name_errors
 from ...src.flotilla.spec.request import Policy
 from ._output import progress
 
+CONNECTION = ("endpoint", "ca_cert", "client_cert", "client_key", "request_timeout")
 Values = t.Mapping[str, t.Any]
 
 
@@ -57,7 +58,7 @@ class ClusterAction(ActionBase):
 
     ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {}
     SHARED: t.ClassVar[dict[str, dict[str, t.Any]]] = {}
-    CONNECTION: t.ClassVar[tuple[str, ...]] = ("endpoint", "ca_cert", "client_cert", "client_key", "request_timeout")
+    OF_CONNECTION: t.ClassVar[tuple[str, ...]] = CONNECTION
     _supports_check_mode = True
 
     def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
@@ -69,12 +70,12 @@ class ClusterAction(ActionBase):
         result, variables = super().run(tmp, task_vars), task_vars or {}
         action: t.Any = self  # ansible-core's plugins have no annotations
         # the module fleet_request checks those of the connection
-        connection = {name: {"type": "raw"} for name in self.CONNECTION}
+        connection = {name: {"type": "raw"} for name in self.OF_CONNECTION}
         _validation, asked = action.validate_argument_spec(
             argument_spec={**self.SHARED, **connection, **self.ARGUMENTS}
         )
         transport = ModuleTransport(
-            action, {key: asked[key] for key in self.CONNECTION if asked[key] is not None}, variables
+            action, {key: asked[key] for key in self.OF_CONNECTION if asked[key] is not None}, variables
         )
         try:
             with progress(self._task, variables):
