@@ -130,7 +130,7 @@ def test_a_build_and_its_labels_give_nothing_of_others(team: Team, number: int) 
 
         team.write({"Dockerfile": "FROM bank-vault:flotilla-0"})
         assert "image=bank-vault:flotilla-0" in team.flotilla("build", fails=True)
-        wait("its entry", 30, lambda: "needs a grant" in team.admin.flotilla("audit", "--tail=1"))
+        wait("its entry", 30, lambda: "needs a grant" in team.lab.on(host, "flotilla audit -p shop --tail=1"))
         team.describe({**web, "build": {"context": ".", "network": "host"}})
         assert "build.network" in team.flotilla("build", fails=True)
     finally:
