@@ -115,6 +115,7 @@ async def _nothing(_request: web.Request) -> web.Response:
 
 async def _answer(request: web.Request, handler: Handler, guard: Guard) -> tuple[web.StreamResponse, str]:
     """The handler's answer, or the error that it ended with and its message."""
+    status, message = 500, ""
     try:
         async with guard.authenticate(request):
             return await handler(request), ""
@@ -128,7 +129,6 @@ async def _answer(request: web.Request, handler: Handler, guard: Guard) -> tuple
         status, message = exc.status, ""
     except Exception:
         log.exception("cannot answer %s %s", request.method, quote(request.path))
-        status, message = 500, ""
     role = CONNECTION.get().client.role
     if status >= 500 and role <= Role.VIEW:  # it may quote a record or a program
         message = f"the cluster cannot answer now {viewer.HIDDEN}"
