@@ -144,6 +144,7 @@ class Loop:
     def pushes(self, tries: int) -> None:
         """The job polls five times a second, which adds a tenth of a second on average."""
         self.commit("pushed")
+        self.lab.on(self.lab.hosts[0], f"flotilla access grant shop port={PORT}")
         given = {"repository": f"git://{self.lab.gateway}/clone", "compose": "compose.yaml", "git_interval": 0.2}
         self.lab.play("from_git.yml", service_application="shop", git_variables={"service_monitor": 0}, **given)
         for number in range(tries):

@@ -204,8 +204,8 @@ def test_the_role_of_a_certificate_is_looked_at(https: str, pki: Pki, capfd: pyt
     machine = capfd.readouterr().out.split()[0]
     assert main([*fleetctl, "metadata", machine, "a=b"]) == 1
     assert capfd.readouterr().err == (
-        "PATCH of machines needs the role deploy, and certificate viewer has view: ask an administrator to do it, or"
-        " for a key with that role ('flotilla access add NAME --role deploy')\n"
+        "this request (PATCH machines) needs the role deploy, and certificate viewer has view: ask an administrator"
+        " to do it, or for a key with that role ('flotilla access add NAME --role deploy')\n"
     )
 
 
