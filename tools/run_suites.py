@@ -104,9 +104,11 @@ def count_busy_minutes(results: Iterable[Result]) -> float:
 
 def order_suites(suites: Sequence[str], alone: Collection[str], earlier: Mapping[str, Result]) -> list[str]:
     """Return the order to start in: those that run alone, then the longest first, so that the lanes end together."""
+    # a suite that failed may have ended early, so its length is as unknown as that of a new one
+    minutes = {suite: result.minutes for suite, result in earlier.items() if result.result == "passed"}
 
     def rank(suite: str) -> float:
-        return -earlier[suite].minutes if suite in earlier else float("-inf")
+        return -minutes.get(suite, float("inf"))
 
     return [suite for suite in suites if suite in alone] + sorted((s for s in suites if s not in alone), key=rank)
 
@@ -192,10 +194,14 @@ class Lanes:
         self._running[process.pid] = suite, time.monotonic(), process
 
     def wait(self) -> Result:
-        """Wait for the next suite to end, and return its result."""
+        """Wait for the next suite to end, and return its result. Raises KeyboardInterrupt if a signal ended it."""
         pid, status, used = os.wait4(-1, 0)
         suite, begun, process = self._running.pop(pid)
         process.returncode = os.waitstatus_to_exitcode(status)
+        if os.WIFSIGNALED(status):
+            # make exits with 2 when a test fails; a signal came from outside, as when the machine is shut down
+            print(f"{suite}: ended by signal {os.WTERMSIG(status)}, and has no result")
+            raise KeyboardInterrupt
         hosts = sum(map(float, (LOGS / f"{suite}.usage").read_text().split()))
         return Result(
             suite=suite,

@@ -27,6 +27,8 @@ one two:
 \t@while test -e ../hold-$@; do sleep 0.1; done
 meet meet-too:
 \t@touch ../$@; timeout $$(cat ../patience) sh -c 'until test -e ../meet -a -e ../meet-too; do sleep 0.1; done'
+killed:
+\t@kill -KILL $$PPID
 look:
 \t@echo changed > ../clone/code.py
 \t@echo $$(cat code.py) $${PYTEST_ADDOPTS:-all} >> ../ran
@@ -141,8 +143,14 @@ def test_an_interrupted_run_resumes(held: subprocess.Popen[str], first_commit: s
     assert run(*SUITES)[:2] == (0, ["two"])
 
 
-def result(suite: str, ended: int, minutes: float) -> run_suites.Result:
-    return run_suites.Result(suite, "passed", "", "", datetime(2026, 1, 1, 1, ended, tzinfo=timezone.utc), minutes, 0)
+def test_a_suite_that_is_killed_has_no_result(first_commit: str) -> None:
+    status, _ran, said = run("one", "killed", "--lanes=1")
+    assert (status, "killed: ended by signal 9" in said) == (130, True)
+    assert recorded() == [("one", "passed", first_commit)]
+
+
+def result(suite: str, ended: int, minutes: float, outcome: str = "passed") -> run_suites.Result:
+    return run_suites.Result(suite, outcome, "", "", datetime(2026, 1, 1, 1, ended, tzinfo=timezone.utc), minutes, 0)
 
 
 def test_the_time_of_a_run_counts_lanes_once_and_pauses_not_at_all() -> None:
@@ -150,9 +158,9 @@ def test_the_time_of_a_run_counts_lanes_once_and_pauses_not_at_all() -> None:
 
 
 def test_long_and_unknown_suites_start_first() -> None:
-    earlier = {"short": result("short", 0, 1), "long": result("long", 0, 9)}
-    ordered = run_suites.order_suites(["short", "long", "new", "lint"], ["lint"], earlier)
-    assert ordered == ["lint", "new", "long", "short"]
+    earlier = {"short": result("short", 0, 1), "long": result("long", 0, 9), "red": result("red", 0, 2, "failed")}
+    ordered = run_suites.order_suites(["short", "long", "new", "red", "lint"], ["lint"], earlier)
+    assert ordered == ["lint", "new", "red", "long", "short"]
 
 
 def test_bad_input_is_named() -> None:
