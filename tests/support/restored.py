@@ -40,6 +40,11 @@ HOSTS = [plan.host_name(PREFIX, number) for number in (1, 2, 3)]
 COPIES = debian.CACHE / "clusters"
 #: What decides about the hosts' disks.
 _SOURCES = ("playbooks", "plugins", "roles", "src", "tests/support")
+# The hosts are gone once this has failed, and no test has yet begun that would keep their logs.
+_REQUIRE_CLEAN_BOOT = """systemctl is-system-running --wait && exit
+for unit in $(systemctl --failed --plain --no-legend | cut -d' ' -f1); do
+    echo "$unit has failed"; journalctl --boot --unit="$unit" --lines=10 --output=cat >&2
+done; exit 1"""
 
 
 def set_up_with_docker(lab: Lab) -> None:
@@ -75,7 +80,7 @@ def restore(folder: Path, set_up: Callable[[Lab], None] = set_up_with_docker) ->
         lab.down()
         _put_back(lab, copy)
         lab.up()
-        lab.on_all("systemctl is-system-running --wait")
+        lab.on_all(_REQUIRE_CLEAN_BOOT)
         lab.revive()
         wait("machines that are ready", 60, lambda: lab.fleetctl("list-machines --fields=state").count("ready") == 3)
         yield lab
