@@ -353,3 +353,15 @@ def test_what_makes_no_sense_is_refused(shop: Shop) -> None:
 )
 def test_a_day_stands_for_its_end(text: str, meant: str) -> None:
     assert parse_until(text, datetime(2026, 12, 20, 10)) == datetime.fromisoformat(meant).timestamp()
+
+
+def test_the_backup_is_forgotten_with_the_last_volume_while_its_result_can_still_be_read(
+    saved: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(operations, "REMOVAL_RETRY", 3600)
+    saved.ok("down", "--yes")
+    wait("the end of its schedule", SECONDS, lambda: not read_record(saved).since, pause=0.05)
+    assert read_record(saved).backup
+    saved.ok("volume", "rm", "--yes", "shop_data")
+    wait("a record without the backup", SECONDS, lambda: not read_record(saved).backup, pause=0.05)
+    assert read_record(saved).ended["backup"].result

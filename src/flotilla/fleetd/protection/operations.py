@@ -233,6 +233,8 @@ class Operations:
             await write_protection(self._leader.etcd, image, idle, [self._engine.guard])
         elif not record.operation and not any(one.application == name for one in image.volumes.values()):
             if end > time.time():
+                if record.backup:  # a global service's volume has no id, so a new one would count as being in it
+                    await write_protection(self._leader.etcd, image, replace(record, backup=None), [self._engine.guard])
                 return end
             await self._leader.etcd.txn([self._engine.guard, e.if_mod(key, record.revision)], [e.op_delete(key)])
         return math.inf
