@@ -187,8 +187,6 @@ def problems(
             f"forks is {forks}: {quorum} of {len(members)} members must start at the same"
             " time, so run with --forks of at least that"
         )
-    if not 4 <= settings.bcrypt_cost <= 31:
-        errors.append(f"etcd_bcrypt_cost is {settings.bcrypt_cost}: give 4 to 31")
     if not re.fullmatch(r"\d+|(\d+(\.\d+)?(ms|s|m|h))+", settings.auto_compaction_retention):
         errors.append(
             f"etcd_auto_compaction_retention is {settings.auto_compaction_retention!r}: give a duration such as 1h or"

@@ -23,7 +23,7 @@ def inside(address: str) -> dict[str, t.Any]:
 
 
 def planned(inner: str, outer: str) -> plans.ClusterPlan:
-    given = dict.fromkeys(("bootstrap_address", "etcd_address", "fleet_public_ip"), outer)
+    given = {"bootstrap_address": outer}
     return plans.plan_cluster(
         cluster(host(1), host(2, inside(inner), ansible_host=inner, **given), host(3)), Memory(), ROLES
     )
