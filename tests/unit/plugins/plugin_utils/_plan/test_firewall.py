@@ -155,7 +155,9 @@ def test_switched_off_it_is_removed_from_hosts_that_have_it():
         assert ("firewall" in plan.due, plan.firewall.service) == (due, firewall.taken_away(host()))
         assert firewall.taken_away(host()) not in plan.services
     one = dataclasses.replace(host(firewall_enabled=False), role="firewall")
-    assert "nftables" not in plans.plan_cluster(cluster(one), Memory(), ["firewall"], "core-01").hosts["core-01"].packages
+    assert (
+        "nftables" not in plans.plan_cluster(cluster(one), Memory(), ["firewall"], "core-01").hosts["core-01"].packages
+    )
 
 
 def test_a_switch_that_is_neither_on_nor_off_is_told():
