@@ -367,7 +367,7 @@ dist/.built: $(wildcard tools/bundle*.py requirements/bundle-*.lock requirements
 bundle-lock: venv ## pin Debian's newest packages for the bundle, and the Go modules of its etcd
 	@PYTHONPATH=tests $(BIN)/python tools/bundle.py --lock
 
-.PHONY: venv lock docs recordings site release
+.PHONY: venv lock docs recordings site release archives
 venv: ## make .venv from requirements/dev.txt
 	@tools/venv.sh
 
@@ -387,3 +387,6 @@ site: venv ## build the documentation site in _site; fails on a dead link or anc
 
 release: venv ## fold changelogs/fragments into the changelog (VERSION=5.1.0: begin that release, and set the version)
 	@$(BIN)/python tools/release.py $(VERSION)
+
+archives: venv ## build the collection and the Python package in dist/, and install and try each from its archive
+	@tools/archives.sh
