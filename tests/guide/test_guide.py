@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Runs docs/guide.md from its first block to its last, as a user without root.
 
-Only what needs the internet is replaced: the machines' addresses, the registry, the CA, the storage and the chat.
+Only what needs the internet is replaced: addresses, DNS, the registry, the CA, the storage and the chat.
 """
 
 from __future__ import annotations
@@ -37,11 +37,10 @@ BLOCKS = re.findall(r"^```(yaml|console)\n(.*?)^```$", (ROOT / "docs/guide.md").
 HOST, PASSWORD, SECONDS = "shop.example", "what the reader types", 600
 #: The reader's own application, which counts its visitors in the database.
 SOURCES = {
-    "Dockerfile": """FROM postgres:17
+    "Dockerfile": """FROM localhost/base:1
 COPY visit /www/cgi-bin/
 RUN chmod 755 /www/cgi-bin/visit
-ENTRYPOINT ["httpd", "-f", "-p", "8000", "-h", "/www"]
-CMD []
+CMD ["httpd", "-f", "-p", "8000", "-h", "/www"]
 STOPSIGNAL SIGKILL
 """,
     "visit": """#!/bin/sh
@@ -155,13 +154,15 @@ def prepare(lab: Lab, user: User, authority: pebble.Authority) -> None:
         "cat >/usr/local/share/ca-certificates/pebble.crt; update-ca-certificates", stdin=authority.trusted.read_text()
     )
     authority.lead_to(lab.addresses[0])
+    lab.on_all(f"echo {lab.addresses[0]} {HOST} >>/etc/hosts")
 
 
-def load_postgres(lab: Lab) -> None:
-    changes = (f"--change={one}" for one in images.SERVERS["postgres:17"])
-    with images.pack_servers().open("rb") as archive:
-        command = shlex.join(["docker", "import", *changes, "-", "postgres:17"])
-        subprocess.run([*lab.ssh(lab.hosts[0]), command], stdin=archive, check=True, timeout=SECONDS)
+def load_images(lab: Lab) -> None:
+    """Stand in for a registry, once the first machine has an engine."""
+    for name, changes in (("postgres:17", images.SERVERS["postgres:17"]), ("localhost/base:1", ("ENV PATH=/usr/bin",))):
+        command = shlex.join(["docker", "import", *(f"--change={one}" for one in changes), "-", name])
+        with images.pack_servers().open("rb") as archive:
+            subprocess.run([*lab.ssh(lab.hosts[0]), command], stdin=archive, check=True, timeout=SECONDS)
 
 
 def test_the_guide_leads_to_an_application_that_survives_its_machine(tmp_path: Path) -> None:
@@ -181,7 +182,7 @@ def test_the_guide_leads_to_an_application_that_survives_its_machine(tmp_path: P
         has_image = False
         for kind, block in BLOCKS:
             if "flotilla up" in block and not has_image:
-                load_postgres(lab)
+                load_images(lab)
                 has_image = True
             reader.follow(kind, block)
             if "flotilla up" in block and "x-flotilla" in (user.home / "shop/compose.yaml").read_text():
