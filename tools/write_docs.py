@@ -118,7 +118,7 @@ def tables(options: Spec, path: tuple[str, ...] = ()) -> Iterator[list[str]]:
 
 
 def render(specs: Spec) -> str:
-    """All entry points of a role as Markdown.
+    """Return the entry points of a role as Markdown, but for the internal ones.
 
     :arg specs: the value of ``argument_specs``.
     """
@@ -126,6 +126,7 @@ def render(specs: Spec) -> str:
     main = specs["main"].get("options") or {}
     keys = {name: {**main[name], "options": specs[name]["options"]} for name in specs if name in main}
     specs = {name: spec for name, spec in specs.items() if name not in main}
+    specs = {name: spec for name, spec in specs.items() if "(internal)" not in spec.get("short_description", "")}
     specs["main"] = {**specs["main"], "options": {**main, **keys}}
     blocks = []
     for entry_point, spec in specs.items():

@@ -71,14 +71,14 @@ argument_specs:
       bootstrap_systems: *systems
       bootstrap_clock_tolerance: *clock_tolerance
   packages:
-    short_description: Install packages only
+    short_description: Install packages only (internal)
     description: Inspects the host unless that has been done in this play, and installs the packages that are missing.
     options:
       bootstrap_packages: *packages
       bootstrap_package_names: *package_names
       bootstrap_apt_cache_valid: *apt_cache_valid
   look:
-    short_description: Inspect the host only
+    short_description: Inspect the host only (internal)
     description: Leaves what it found in C(__flotilla_look). Nothing is changed.
     options: {}
   bundle:
@@ -87,7 +87,7 @@ argument_specs:
     options:
       bootstrap_bundle: *bundle
   fetch_release:
-    short_description: Download a release archive to the controller and verify it
+    short_description: Download a release archive to the controller and verify it (internal)
     description:
       - For roles that install a program that is not packaged. Messages name the variables C(NAME_release_url) and
         C(NAME_release_sha256) of the role.
@@ -122,12 +122,12 @@ argument_specs:
             type: path
             required: true
   install_release:
-    short_description: Unpack a release that was fetched into a folder of its own
+    short_description: Unpack a release that was fetched into a folder of its own (internal)
     description: The folder is created atomically.
     options:
       bootstrap_release: *release
   prune_versions:
-    short_description: Remove versions of a program that are neither in use nor about to be
+    short_description: Remove versions of a program that are neither in use nor about to be (internal)
     description: For roles that keep each version in a folder of its own. Files and links beside them stay.
     options:
       bootstrap_versions:

@@ -232,7 +232,7 @@ argument_specs:
         type: str
         default: ''
   fetch:
-    short_description: Download a release of etcd to the controller and verify it
+    short_description: Download a release of etcd to the controller and verify it (internal)
     description:
       - Changes nothing on hosts. Run it first, and a play stops before any change when the release cannot be downloaded or
         fails verification.

@@ -696,7 +696,7 @@ argument_specs:
         elements: str
   # end of keys
   packages:
-    short_description: Install the packages that services need
+    short_description: Install the packages that services need (internal)
     description:
       - Fails if a host cannot install them. Machines that join later get them from C(site.yml).
     options:
