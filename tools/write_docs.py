@@ -143,13 +143,14 @@ def render(specs: Spec) -> str:
 def keys_table(keys: Mapping[str, Any]) -> str:
     """Return what becomes of the keys of a compose file, with one row for all that are treated alike."""
     rows: dict[str, list[str]] = {}
-    for name, key in sorted((name.removeprefix("services.*."), key) for name, key in keys.items()):
+    names = {name: name.removeprefix("services.*.") if "services.*." in name else f"/{name}" for name in keys}
+    for name, key in sorted((names[name], key) for name, key in keys.items()):
         is_plain = not key.text or re.fullmatch(r"`docker (run|build) --[a-z-]+`|docker compose resolves it", key.text)
         text = "as with docker compose" if is_plain else f"`docker run {key.option}`, " * bool(key.option) + key.text
         text = f"**refused**: {text}" if key.refused else "no effect, with a warning" if key.ignored else text
         rows.setdefault(text.replace("|", "\\|"), []).append(f"`{name}`")
     ordered = sorted(rows.items(), key=lambda row: (row[0].startswith("**"), -len(row[1])))
-    return "| key | |\n|---|---|\n" + "".join(f"| {', '.join(names)} | {text} |\n" for text, names in ordered)
+    return "| key | |\n|---|---|\n" + "".join(f"| {', '.join(cell)} | {text} |\n" for text, cell in ordered)
 
 
 def insert(page: str, what: str, text: str) -> str:

@@ -40,7 +40,7 @@ class DiscoveryPlan:
 def problems_of(settings: Discovery, host: Host, reached: str) -> t.Iterator[str]:
     """All that is wrong with the values, each in one sentence."""
     if not is_address(reached):
-        yield (f"the address of {host.name} is not known: set discovery_address or make ansible_host an IP address")
+        yield (f"the address of {host.name} is not known: set bootstrap_address or make ansible_host an IP address")
     if settings.port in (STORE_PORT, PEER_PORT):
         yield f"discovery_port is {settings.port}, which the service's own etcd needs: give another"
     version = host.version("etcd-server")

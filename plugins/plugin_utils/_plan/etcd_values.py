@@ -46,7 +46,7 @@ def member_problems(members: t.Sequence[Member]) -> list[str]:
         host, address, name = member["host"], member["address"], member["name"]
         if not address:
             problems.append(
-                f"the address of {host} is not known: set etcd_address for it, or make ansible_host an IP address"
+                f"the address of {host} is not known: set bootstrap_address for it, or make ansible_host an IP address"
             )
         elif not _usable(address):
             problems.append(f"etcd_address of {host} is {address!r}: give an IP address that other hosts can reach")

@@ -47,7 +47,7 @@ def server_problems(servers: t.Sequence[str]) -> t.Iterator[str]:
             " give the URLs of etcd"
         )
     elif any(server.startswith("https://:") for server in servers):
-        yield "the address of an etcd member is not known: set etcd_address for each of them"
+        yield "the address of an etcd member is not known: set bootstrap_address for each of them"
 
 
 def metadata_problems(metadata: t.Mapping[str, t.Any]) -> t.Iterator[str]:

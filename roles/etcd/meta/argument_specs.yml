@@ -13,7 +13,7 @@ argument_specs:
         default: etcd
       etcd_address:
         description: IP address at which other hosts reach this member. Set it in the inventory, as other members
-          need it too.
+          need it too. The default is C(bootstrap_address).
         type: str
       etcd_name:
         description: Name of this member in the cluster.

@@ -39,8 +39,9 @@ netboot_range: []
 netboot_gateway: ""
 netboot_dns: []
 
-# Port and processes of the HTTP server.
+# Port of the HTTP server.
 netboot_http_port: 8090
+
 # Folder on this server.
 netboot_directory: /var/lib/flotilla/netboot
 
