@@ -21,7 +21,7 @@ from support.wait import wait
 
 from flotilla.cli.flotilla.backups import parse_until
 from flotilla.common import protocol
-from flotilla.common.data_calls import FoundVolume, Inventory
+from flotilla.common.data_calls import FoundVolume, Inventory, ListData
 from flotilla.common.protection import OperationRequest, Protection
 from flotilla.common.volumes import Marker, Volume, time_text
 from flotilla.fleetd.protection import operations, verify
@@ -365,3 +365,29 @@ def test_the_backup_is_forgotten_with_the_last_volume_while_its_result_can_still
     saved.ok("volume", "rm", "--yes", "shop_data")
     wait("a record without the backup", SECONDS, lambda: not read_record(saved).backup, pause=0.05)
     assert read_record(saved).ended["backup"].result
+
+
+def test_copies_are_listed_although_one_of_their_name_was_recorded_during_the_inventory(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A restore sets a global service's volume aside on each machine, and the leader takes an inventory too."""
+    cluster, store, name = shop.cluster, shop.cluster.api.volumes, "shop_state.aside-20260101T000000"
+    first = min(cluster.run(store.read_image()).presence)
+    answer, ask = cluster._pretend, cluster.api.ask
+
+    def make_record(letter: str) -> Volume:
+        return Volume(name, "", "shop", used=True, id=letter * 16, copy_of="shop_state", label=name.partition(".")[2])
+
+    def answer_with_copy(letter: str, call: Any) -> Any:
+        if isinstance(call, ListData):
+            return Inventory((FoundVolume(name, Marker(1, record=make_record(letter))),), ())
+        return answer(letter, call)
+
+    async def ask_while_it_is_recorded(machine: str, request: Any) -> Any:
+        if machine == first and (first, name) not in (image := await store.read_image()).volumes:
+            await write_records(cluster.api.etcd, image, [replace(make_record("a"), machine=first)])
+        return await ask(machine, request)
+
+    monkeypatch.setattr(cluster, "_pretend", answer_with_copy)
+    monkeypatch.setattr(cluster.api, "ask", ask_while_it_is_recorded)
+    assert [one["copy_of"] for one in json.loads(shop.ok("volume", "ls", "--format=json"))] == ["shop_state"] * 3
