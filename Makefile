@@ -71,7 +71,7 @@ PARALLEL := --numprocesses=2 --dist=loadfile --no-loadscope-reorder
 pytest: venv apt-lists ## plain pytest: fleet, tools, roles' documentation, and the unit tests of plugins
 	$(BIN)/pytest $(PARALLEL)
 
-test-page: venv apt-lists chromium ## the page of fleetctl web in a real browser (PICTURE=docs/web.png: draw the README's)
+test-page: venv apt-lists chromium ## the page of flotilla web in a real browser (PICTURE=docs/web.png: draw the README's)
 	$(BIN)/pytest tests/page
 
 units: venv ## ansible-test units: modules on the oldest Python here
@@ -188,7 +188,7 @@ test-replicas: venv apt-lists base ## replicas beside real docker compose, throu
 	$(BIN)/pytest -v tests/replicas$(if $(PROJECTS),/compare_projects.py)
 
 .PHONY: test-upgrade
-test-upgrade: venv apt-lists base ## site.yml of a copy with a higher version restarts no container
+test-upgrade: venv apt-lists base ## from the last release to this commit: site.yml restarts no container
 	$(BIN)/pytest -v tests/upgrade
 
 .PHONY: test-network
@@ -222,6 +222,10 @@ test-engine-update: venv apt-lists base ## docker goes from 20.10 to 28 under an
 .PHONY: test-quadlets
 test-quadlets: venv apt-lists base ## what podman's generator makes of Quadlets, and a folder of them on three hosts: about five minutes
 	$(BIN)/pytest -rP tests/quadlets
+
+.PHONY: test-guide
+test-guide: venv apt-lists base ## the commands of docs/guide.md, by a user without root
+	$(BIN)/pytest -v tests/guide
 
 .PHONY: test-access
 test-access: venv apt-lists base ## a deployer with a key who tries to get root and the data of others, with docker and podman
@@ -349,7 +353,7 @@ bench-etcd: venv ## keys put by a play, writes the role's etcd takes beside one 
 bench-scale: venv ## how fleet's engine grows: 1,000 simulated machines, 10,000 units, a real etcd
 	@$(BIN)/python tests/bench/bench_scale.py
 
-bench-page: venv apt-lists chromium ## the page of fleetctl web with 300 machines and 3,000 units, and what it costs fleetd
+bench-page: venv apt-lists chromium ## the page of flotilla web with 300 machines and 3,000 units, and what it costs fleetd
 	@$(BIN)/python tests/bench/bench_page.py
 
 ##@ Upkeep
@@ -363,7 +367,7 @@ dist/.built: $(wildcard tools/bundle*.py requirements/bundle-*.lock requirements
 bundle-lock: venv ## pin Debian's newest packages for the bundle, and the Go modules of its etcd
 	@PYTHONPATH=tests $(BIN)/python tools/bundle.py --lock
 
-.PHONY: venv lock docs recordings site release
+.PHONY: venv lock docs recordings site release archives
 venv: ## make .venv from requirements/dev.txt
 	@tools/venv.sh
 
@@ -383,3 +387,6 @@ site: venv ## build the documentation site in _site; fails on a dead link or anc
 
 release: venv ## fold changelogs/fragments into the changelog (VERSION=5.1.0: begin that release, and set the version)
 	@$(BIN)/python tools/release.py $(VERSION)
+
+archives: venv ## build the collection and the Python package in dist/, and install and try each from its archive
+	@tools/archives.sh

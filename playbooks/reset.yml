@@ -43,7 +43,6 @@
         about: reset
         given:
           present: "{{ __reset }}"
-          discovery_data: "{{ discovery_data_dir | default('') }}"
       register: __reset_plan
 
     # A fleetd that stops would move them to their standby machine.

@@ -24,9 +24,7 @@ from antsibull_docs_parser.parser import Context, parse
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.append(str(ROOT / "src"))
 
-from flotilla.cli.fleetctl.commands import COMMANDS, GLOBAL_FLAGS  # noqa: E402
-from flotilla.cli.fleetctl.help import usage, value_of  # noqa: E402
-from flotilla.client.flags import Flag  # noqa: E402
+from flotilla.cli.fleetctl.commands import COMMANDS  # noqa: E402
 from flotilla.compose import extension  # noqa: E402
 from flotilla.compose.keys import KEYS  # noqa: E402
 from flotilla.spec.keys import keys_of  # noqa: E402
@@ -120,7 +118,7 @@ def tables(options: Spec, path: tuple[str, ...] = ()) -> Iterator[list[str]]:
 
 
 def render(specs: Spec) -> str:
-    """All entry points of a role as Markdown.
+    """Return the entry points of a role as Markdown, but for the internal ones.
 
     :arg specs: the value of ``argument_specs``.
     """
@@ -128,6 +126,7 @@ def render(specs: Spec) -> str:
     main = specs["main"].get("options") or {}
     keys = {name: {**main[name], "options": specs[name]["options"]} for name in specs if name in main}
     specs = {name: spec for name, spec in specs.items() if name not in main}
+    specs = {name: spec for name, spec in specs.items() if "(internal)" not in spec.get("short_description", "")}
     specs["main"] = {**specs["main"], "options": {**main, **keys}}
     blocks = []
     for entry_point, spec in specs.items():
@@ -142,20 +141,16 @@ def render(specs: Spec) -> str:
 
 
 def keys_table(keys: Mapping[str, Any]) -> str:
-    """What becomes of the keys of a compose file: those of services first, then all others."""
-    prefix = "services.*."
-    own = {name.removeprefix(prefix): key for name, key in keys.items() if prefix in name}
-    others = {name: key for name, key in keys.items() if prefix not in name}
-    lines = []
-    for title, part in (("Keys of services:", own), ("All others:", others)):
-        lines += [title, "", "| key | what becomes of it |", "|---|---|"]
-        for name, key in sorted(part.items()):
-            texts = [f"**refused**: {key.text}"] if key.refused else [key.text]
-            texts = [f"no effect, with a warning: {key.text}"] if key.ignored else texts
-            texts = [f"`docker run {key.option}`", *texts] if key.option else texts
-            lines.append(f"| `{name}` | {', '.join(filter(None, texts)).replace('|', chr(92) + '|')} |")
-        lines.append("")
-    return "\n".join(lines)
+    """Return what becomes of the keys of a compose file, with one row for all that are treated alike."""
+    rows: dict[str, list[str]] = {}
+    names = {name: name.removeprefix("services.*.") if "services.*." in name else f"/{name}" for name in keys}
+    for name, key in sorted((names[name], key) for name, key in keys.items()):
+        is_plain = not key.text or re.fullmatch(r"`docker (run|build) --[a-z-]+`|docker compose resolves it", key.text)
+        text = "as with docker compose" if is_plain else f"`docker run {key.option}`, " * bool(key.option) + key.text
+        text = f"**refused**: {text}" if key.refused else "no effect, with a warning" if key.ignored else text
+        rows.setdefault(text.replace("|", "\\|"), []).append(f"`{name}`")
+    ordered = sorted(rows.items(), key=lambda row: (row[0].startswith("**"), -len(row[1])))
+    return "| key | |\n|---|---|\n" + "".join(f"| {', '.join(cell)} | {text} |\n" for text, cell in ordered)
 
 
 def insert(page: str, what: str, text: str) -> str:
@@ -284,26 +279,10 @@ def with_pki_directory() -> Iterator[tuple[Path, str]]:
                 yield path, path.read_text().replace(old, new)
 
 
-def _markdown_flags(flags: tuple[Flag, ...]) -> list[str]:
-    shown = [flag for flag in flags if not flag.hidden]
-    if not shown:
-        return []
-    lines = ["", "| flag | meaning |", "|---|---|"]
-    for flag in shown:
-        short = f"`-{flag.short}`, " if flag.short else ""
-        lines.append(f"| {short}`--{flag.name}{value_of(flag)}` | {flag.text} |")
-    return lines
-
-
 def reference() -> str:
-    """All commands and flags of fleetctl in Markdown."""
-    lines = ["### Flags of all commands", *_markdown_flags(GLOBAL_FLAGS)]
-    for name, command in COMMANDS.items():
-        if command.hidden:
-            continue
-        lines += ["", f"### {name}", "", f"{command.text[:1].upper()}{command.text[1:]}.", ""]
-        lines += ["```", usage(name, command), command.example, "```", *_markdown_flags(command.flags)]
-    return "\n".join(lines) + "\n"
+    """Return a table of the commands of fleetctl. Its help has their flags."""
+    rows = (f"| `{name}` | {command.text} |" for name, command in COMMANDS.items() if not command.hidden)
+    return "\n".join(["| command | |", "|---|---|", *rows]) + "\n"
 
 
 def pages() -> Iterator[tuple[Path, str]]:

@@ -36,7 +36,7 @@ all:
         core-03:
           ansible_host: 192.0.2.13
           # where ssh and the cluster use different networks
-          etcd_address: 198.51.100.13
+          bootstrap_address: 198.51.100.13
     # Machines that run units, with docker and fleet. They may be others than the members.
     machines:
       hosts:

@@ -20,14 +20,13 @@
       ansible.builtin.apt: {name: docker-registry, policy_rc_d: 101}
     - name: Make its certificate
       ansible.builtin.include_role: {name: flotilla.cluster.pki}
-    - name: Write its users and its configuration, and keep the package's own service from starting
-      flotilla.cluster.host_service:
-        name: docker-registry.service
-        state: stopped
-        enabled: false
-        files:
-          - {path: "{{ registry_file }}.users", content: "{{ registry_users }}", owner: docker-registry, mode: "0400", sensitive: true}
-          - {path: "{{ registry_file }}.yml", content: "{{ registry_config | to_nice_yaml }}"}
+    - name: Keep the package's own service from starting
+      ansible.builtin.systemd_service: {name: docker-registry.service, state: stopped, enabled: false}
+    - name: Write its users
+      ansible.builtin.copy: {dest: "{{ registry_file }}.users", content: "{{ registry_users }}", owner: docker-registry, mode: "0400"}
+      no_log: true
+    - name: Write its configuration
+      ansible.builtin.copy: {dest: "{{ registry_file }}.yml", content: "{{ registry_config | to_nice_yaml }}", mode: "0644"}
     - name: Let fleet run it where its data are
       flotilla.cluster.fleet_unit: {name: registry.service, content: "{{ lookup('ansible.builtin.template', 'registry.service.j2') }}"}
 - name: Let all machines know it (site.yml forgets it again when the inventory has a docker_registries without it)

@@ -16,7 +16,7 @@
 - name: unsaved_volumes | List the volumes
   ansible.builtin.debug:
     msg: >-
-      {{ inventory_hostname }} has the only copy of these volumes:
+      {{ inventory_hostname }} has these volumes without a backup:
       {{ __unsaved.stdout_lines | join(', ') }}
   when: __unsaved.stdout_lines | default([]) | length > 0
 

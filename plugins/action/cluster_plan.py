@@ -22,8 +22,8 @@ from ..plugin_utils._plan.hosts import Cluster, Host
 
 # What a host that takes no part in the play has to say is in the inventory.
 OF_OTHERS = (
-    *("ansible_host", "etcd_address", "etcd_name", "fleet_public_ip", "fleet_listen", "docker_listen"),
-    "network_address",
+    *("ansible_host", "bootstrap_address", "etcd_address", "fleet_public_ip", "network_address"),
+    *("etcd_name", "fleet_listen", "docker_listen"),
 )
 DOWNLOAD_ATTEMPTS = 3
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 name: controller
-short_description: Run tasks on the controller as the user who runs Ansible
+short_description: Run tasks on the controller as the user who runs Ansible (internal)
 author:
   - flotilla.cluster contributors (@flotilla-cluster)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - Runs tasks as P(ansible.builtin.local#connection) does, but never becomes another user.
   - The keyword C(become) cannot ensure this, as the variable C(ansible_become) of an inventory overrides it.
     Neither can a variable of the task, as C(-e) overrides that.

@@ -7,10 +7,11 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 ---
 name: cloud_config_machines
-short_description: The descriptions of many machines, from the inventory
+short_description: The descriptions of many machines, from the inventory (internal)
 author:
   - flotilla.cluster contributors (@flotilla-cluster)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - Collects what hosts have as C(cloud_config_description), C(cloud_config_addresses), C(cloud_config_packages) and
     C(cloud_config_folder), or their defaults, in the form of O(flotilla.cluster.cloud_config#module:machines), so that
     the documents of all of them are rendered in one call.

@@ -77,8 +77,6 @@ from ansible.utils.unsafe_proxy import wrap_var
 from ..module_utils._common.layout import BUNDLE_PYTHON
 from ..plugin_utils._inventory import ConstructedInventory
 
-# Variables by which roles learn where a host is reached by the others.
-ADDRESSES = ("bootstrap_address", "cloud_config_address", "etcd_address", "fleet_public_ip", "pki_address")
 # Providers that reach machines by a way that other machines do not have.
 APART = ("libvirt", "virtualbox")
 # as vagrant/lib/flotilla.rb has it
@@ -146,7 +144,7 @@ def variables(name: str, config: t.Mapping[str, str], address_prefix: str, provi
         result["ansible_ssh_common_args"] = " ".join([*arguments, "-o IdentitiesOnly=yes"])
     address = private_address(name, address_prefix)
     if address and (provider in APART or host.startswith("127.")):
-        result.update(dict.fromkeys(ADDRESSES, address))
+        result["bootstrap_address"] = address
     return result
 
 

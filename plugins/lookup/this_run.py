@@ -7,10 +7,11 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 ---
 name: this_run
-short_description: Name this run of Ansible, so that a later one can tell that it has ended
+short_description: Name this run of Ansible, so that a later one can tell that it has ended (internal)
 author:
   - flotilla.cluster contributors (@flotilla-cluster)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - A run that holds a lock may be killed. A later one on the same controller finds by the name whether that process is
     still there. Of runs on other controllers it knows nothing.
 options:

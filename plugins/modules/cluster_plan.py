@@ -8,8 +8,9 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: cluster_plan
-short_description: Decide what each host of a cluster gets
+short_description: Decide what each host of a cluster gets (internal)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - Takes what M(flotilla.cluster.host_info) has returned for all hosts of the play, and decides for all of them at once
     which packages they lack, which certificates are due, how etcd starts, and how their services are described.
   - Fails with everything that is wrong, in one message, before anything is changed.

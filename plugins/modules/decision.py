@@ -8,8 +8,9 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: decision
-short_description: Make one decision about a host, for the roles of this collection
+short_description: Make one decision about a host (internal)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - Hands the variables of a host to a function of this collection, and returns what that decides. What all hosts of a
     cluster get together is decided by M(flotilla.cluster.cluster_plan).
   - Runs on the controller and changes nothing but secrets there. It makes that of role P(flotilla.cluster.netboot#role)

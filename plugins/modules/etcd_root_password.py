@@ -8,8 +8,9 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: etcd_root_password
-short_description: Set the password of etcd's user root without knowing the old one
+short_description: Set the password of etcd's user root without knowing the old one (internal)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - Runs as root on the host of an etcd member that role P(flotilla.cluster.etcd#role) has set up. It is for a password
     that was lost, and for data restored from a snapshot that has an earlier one.
   - It logs in with a client certificate that is valid for ten minutes, signed by the member's intermediate CA.

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: fleet_etcd_users
-short_description: Remove what etcd has of machines that left the fleet
+short_description: Remove what etcd has of machines that left the fleet (internal)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - Removes the users and roles C(fleet-machine-<id>), as M(flotilla.cluster.etcd_auth) makes them of what the filter
     M(flotilla.cluster.cluster_plan) decides, whose machine is not named and is not present in the fleet.
     No other user or role is touched.

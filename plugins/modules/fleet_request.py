@@ -7,8 +7,9 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: fleet_request
-short_description: Send requests to fleet's HTTP API, for the module deploy
+short_description: Send requests to fleet's HTTP API (internal)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - M(flotilla.cluster.deploy) plans on the controller, and reaches the cluster through this module on one machine.
   - It sends the requests in their order, up to the first that is answered with an error.
 extends_documentation_fragment:

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: host_info
-short_description: Read what a cluster has to know about a host
+short_description: Read what a cluster has to know about a host (internal)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - Returns in one fast call what preflight checks and the roles of this collection need, and nothing else.
   - Nothing is changed on the host.
 extends_documentation_fragment:

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: host_service
-short_description: Make systemd services match their descriptions
+short_description: Make systemd services match their descriptions (internal)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - Makes accounts, directories, files, links and versioned trees, enables and starts the unit, restarts it when what it
     runs is not what is on disk, and waits until it answers; all in one module call, for one service or for several.
   - Everything is checked first. Nothing is written when the host already matches, and nothing at all when one entry

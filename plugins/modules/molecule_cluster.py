@@ -9,8 +9,9 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: molecule_cluster
-short_description: Create, prepare or destroy the machines of a Molecule scenario
+short_description: Create, prepare or destroy the machines of a Molecule scenario (internal)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - Does the work of the playbooks C(flotilla.cluster.molecule.create), C(prepare) and C(destroy), which a scenario
     should use instead. C(docs/molecule.md) of the collection describes them.
   - Runs on the controller and reads the platforms from the scenario that Molecule is running.

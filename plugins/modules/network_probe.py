@@ -8,8 +8,9 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: network_probe
-short_description: Test that machines reach TCP and UDP ports of one another
+short_description: Test that machines reach TCP and UDP ports of one another (internal)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - With O(listen), leaves a process behind that answers at ports which no service has yet, for a short time.
   - With O(targets), tries ports of other machines, and returns the outcome for each. A UDP port answers only if such a
     process has it.

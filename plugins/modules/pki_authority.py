@@ -9,8 +9,9 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 ---
 module: pki_authority
-short_description: Make authorities on the controller, and sign requests with them
+short_description: Make authorities on the controller, and sign requests with them (internal)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - Creates missing authorities, each a key, encrypted when O(passphrase) is given, and a
     certificate signed with it, and signs any number of requests, all in one call.
   - This action runs on the controller, for whatever host the task is. It warns when it has created an authority.

@@ -9,8 +9,9 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 ---
 module: pki_request
-short_description: Keep the keys and certificates of a host, and ask for those that are missing
+short_description: Keep the keys and certificates of a host, and ask for those that are missing (internal)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - Does the host's side of a private PKI in one call, for any number of certificates.
     It makes missing private keys on the host, checks every installed certificate against its
     description, and returns signing requests only for those that need a new certificate.

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: with_progress
-short_description: Run a slow module, and show that it is still running
+short_description: Run a slow module, and show that it is still running (internal)
 description:
+  - B(Internal.) Only the collection's own roles and playbooks use it, and it may change or go in any release.
   - Runs another module on the host, and prints a line with the host, the task's name and the elapsed time to standard
     error every 20 seconds until it ends. The roles of this collection use it for downloads and package installations.
   - Unlike the keywords C(async) and C(poll), it returns as soon as the module ends, and works in check mode.

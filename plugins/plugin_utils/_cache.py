@@ -4,7 +4,7 @@
 
 """What every play would pack and compile anew: modules and templates. A cache that fails costs time and nothing else.
 
-They save a quarter of the processor time of an unchanged site.yml with pipelining; docs/reference.md has the figures.
+They save a quarter of the processor time of an unchanged site.yml with pipelining.
 What they need to know of Ansible's internals is in ``_private.py``.
 """
 

@@ -31,7 +31,7 @@ MORE = {
     "fleet_group": ("machines", "str"),
 }
 #: Folders and files on hosts, which have to be absolute paths.
-ON_HOSTS = ("docker_pki_directory", "etcd_data_dir", "etcd_pki_directory", "pki_host_directory")
+ON_HOSTS = ("etcd_data_dir", "pki_host_directory")
 FOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../roles")
 
 # The parser in C takes a quarter of the time, but is not part of every PyYAML.

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The page of ``fleetctl web`` with a large cluster, and what it costs fleetd.
+"""The page of ``flotilla web`` with a large cluster, and what it costs fleetd.
 
 Machines and units are records on a real etcd. fleetd's API is a process of its own, whose memory and processor time are
 those of the page. Everything shares this machine, the browser too.
@@ -79,7 +79,7 @@ async def measure(url: str, folder: Path, machines: int, units: int) -> None:
     await put_many(client, [one for name, place in places.items() for one in cluster.operations(name, place)])
     api, _ready = await start(str(Path(__file__)), "--serve", url, str(folder / "s"))
     page, address = await start(
-        "-m", "flotilla.cli.fleetctl.main", f"--endpoint=unix://{folder}/s", "web", "--no-browser"
+        "-m", "flotilla.cli.flotilla.main", f"--endpoint=unix://{folder}/s", "web", "--no-browser"
     )
     try:
         async with Browser() as browser:

@@ -10,8 +10,6 @@
     - name: Check the host and install packages
       ansible.builtin.import_role:
         name: flotilla.cluster.bootstrap
-      vars:
-        bootstrap_extra_packages: "{{ pki_packages + discovery_packages }}"
 
     - name: Make keys and certificates
       ansible.builtin.import_role:

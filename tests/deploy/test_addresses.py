@@ -14,7 +14,6 @@ from support.planning import service_plan
 
 from flotilla.client.applications import Cluster
 from flotilla.client.errors import UnreachableError
-from flotilla.common import codec
 from flotilla.common import connections as c
 from flotilla.common.connections import Attempt, Firewall, Result
 from flotilla.common.machine_calls import Connect, IdentifyFirewall
@@ -197,7 +196,3 @@ def test_a_cluster_that_cannot_be_asked_fails_no_deployment() -> None:
         raise UnreachableError("it has gone")
 
     assert Machines(fail).judge(SITE).message.endswith("unconfirmed: m2 could not be asked to try it")
-
-
-def test_a_release_that_was_stored_with_its_addresses_is_read() -> None:
-    assert codec.decode(Release, {"addresses": ["web answers at 192.0.2.1:81"]}) == Release()

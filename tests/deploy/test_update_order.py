@@ -46,7 +46,8 @@ def scale(planned: Planned, replicas: int) -> ReleasePlan:
             UPLOADS,
             "stop-first",
             False,
-            "; stops first, as it writes to up: if two containers may, set concurrent_volumes and update_order",
+            "; stops first, as it writes to up: if two containers may (never for a database), set"
+            " concurrent_volumes and update_order",
         ),
         ({**SHARED, **FIRST}, "start-first", False, ""),
     ],

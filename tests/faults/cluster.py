@@ -715,8 +715,7 @@ def _wait_for_peer_connections(host: Host) -> None:
 
 VARIABLES = {
     "fleet_agent_ttl": f"{TTL}s",
-    "fleet_engine_reconcile_interval": float(INTERVAL),
-    "fleet_extra_settings": {"partition_grace": f"{GRACE}s"},
+    "fleet_extra_settings": {"engine_reconcile_interval": float(INTERVAL), "partition_grace": f"{GRACE}s"},
 }
 
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Where systemd does otherwise than people guess, and what becomes of it with fleet: the table of docs/units.md."""
+"""Where systemd does otherwise than people guess, and what becomes of it with fleet."""
 
 from __future__ import annotations
 

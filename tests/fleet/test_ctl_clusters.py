@@ -13,7 +13,7 @@ import pytest
 from ctl_runner import Ctl
 
 from flotilla.cli.fleetctl.main import main, read_words
-from flotilla.cli.fleetctl.web import Upstream
+from flotilla.cli.flotilla.web import Upstream
 from flotilla.client.session import Session
 
 

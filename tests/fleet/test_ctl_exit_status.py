@@ -86,7 +86,7 @@ CHANGE_NOTHING = {
 }
 JUDGED_ELSEWHERE = {
     **dict.fromkeys(("exec", "ssh", "fd-forward"), "the status is that of the remote command"),
-    **dict.fromkeys(("acme", "announce", "floating", "follow", "from-git", "web"), "runs until it is stopped"),
+    **dict.fromkeys(("acme", "announce", "floating", "follow", "from-git"), "runs until it is stopped"),
     "cluster": "writes a local file: test_ctl_clusters.py",
     "fetch-image": "test_image_transfer.py, tests/compose/test_releases.py",
     "machine-request": "test_machine_request.py",

@@ -60,7 +60,7 @@ def test_drain_waits_until_nothing_is_left_and_fails_for_what_has_no_other_place
     assert 1.0 <= time.monotonic() - started < 4.5
     assert (status, out) == (1, "Machine f2000000.../10.78.0.12 is drained\n")
     assert err == (
-        "WARNING: f2000000.../10.78.0.12 has the only copy of these volumes: text\n"
+        "WARNING: f2000000.../10.78.0.12 has these volumes without a backup: text\n"
         "Machine f2000000.../10.78.0.12: 3 units left: g.service, u.service, up.service\n"
         "Unit up.service cannot be scheduled: none of 3 machines fits\n"
         "The drain stays in effect. To end it: fleetctl undrain f2\n"

@@ -125,7 +125,7 @@ def test_machines_that_are_gone_are_missed_unless_an_operator_has_drained_them()
     assert known == {A: "10.0.0.1", C: "10.0.0.3"}
     (gone,) = n.of_machines(known, here)
     assert gone.text.startswith("machine cccccccc.../10.0.0.3 is gone: switch it on")
-    assert f"'fleetctl drain {C}'" in gone.text
+    assert f"'flotilla drain {C}'" in gone.text
 
 
 def test_a_warning_stays_the_same_notice_while_its_figures_change() -> None:

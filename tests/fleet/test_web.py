@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""fleetctl web: who may use its server, and what that passes on. ``tests/page`` looks at the page in a browser."""
+"""flotilla web: who may use its server, and what that passes on. ``tests/page`` looks at the page in a browser."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ from memory_etcd import Server as Store
 from simulated import SimulatedCluster, machine
 from support.wait import wait
 
-from flotilla.cli.fleetctl import web
-from flotilla.cli.fleetctl.main import main
+from flotilla.cli.flotilla import web
+from flotilla.cli.flotilla.main import main
 from flotilla.fleetd.cluster.keys import Keys
 
 HOST, ORIGIN = {"host": "127.0.0.1:80"}, {"origin": "http://127.0.0.1:80"}
@@ -64,7 +64,7 @@ def test_who_may_ask_for_what(status: int | None, request_line: str, headers: di
 
 
 class Page:
-    """``fleetctl web`` as a process, on a simulated cluster of two machines with one unit on the first."""
+    """``flotilla web`` as a process, on a simulated cluster of two machines with one unit on the first."""
 
     def __init__(self, cluster: SimulatedCluster, server: Server, address: str) -> None:
         self.cluster = cluster
@@ -87,7 +87,7 @@ def start(tmp_path: Path) -> Iterator[Callable[..., Page]]:
             server.wait(task)
 
         def run(*flags: str) -> Page:
-            command = [sys.executable, "-m", "flotilla.cli.fleetctl.main", f"--endpoint=unix://{server.path}", "web"]
+            command = [sys.executable, "-m", "flotilla.cli.flotilla.main", f"--endpoint=unix://{server.path}", "web"]
             folder = Path(web.__file__).parents[3]
             process = subprocess.Popen(
                 [*command, "--no-browser", *flags], cwd=folder, stdout=subprocess.PIPE, text=True

@@ -30,7 +30,7 @@ def test_all_three_kinds_make_one_cluster(tmp_path: Path) -> None:
         (tmp_path / "host_vars").mkdir()
         bundled = {"bootstrap_bundle": str(BUNDLES), "ansible_python_interpreter": BUNDLE_PYTHON}
         (tmp_path / f"host_vars/{offline}.yml").write_text(json.dumps(bundled))
-        refusal = words(lab.play("site.yml", fails=True, bootstrap_extra_packages=["tree"]))
+        refusal = words(lab.play("site.yml", fails=True, bootstrap_packages=["tree"]))
         assert f"{merged}: tree cannot be installed, as /usr is read-only" in refusal
         assert "cannot be in one cluster with" in words(lab.play("site.yml", fails=True, **DISTRIBUTION_ETCD))
         lab.play("site.yml")

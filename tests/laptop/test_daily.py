@@ -104,7 +104,7 @@ def test_top_counts_what_a_container_takes(lab: Lab) -> None:
 
 def test_a_drain_names_the_volume_that_stays_behind(lab: Lab) -> None:
     host = where(lab, "db@1.service")
-    assert "has the only copy of these volumes: rows (db@1.service)" in ctl(lab, "drain", host).stderr
+    assert "has these volumes without a backup: rows (db@1.service)" in ctl(lab, "drain", host).stderr
     assert not ctl(lab, "undrain", host).returncode
     assert not ctl(lab, "rebalance", "--apply").returncode
 

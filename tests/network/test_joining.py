@@ -39,7 +39,7 @@ def test_a_closed_port_is_refused_and_machines_behind_nat_join(tmp_path: Path) -
         lab.on(closed, "nft --file -", stdin=CLOSED)
         inventory = lab.of_members(first, natted)
         (tmp_path / "host_vars").mkdir()
-        outer = dict.fromkeys(("bootstrap_address", "etcd_address", "fleet_public_ip"), OUTER)
+        outer = {"bootstrap_address": OUTER}
         (tmp_path / f"host_vars/{natted}.yml").write_text(json.dumps(outer))
 
         said = words(lab.play("site.yml", inventory=inventory, fails=True))

@@ -120,7 +120,7 @@ async def test_the_page_drains_a_machine_and_shows_one_that_dies(
         await page.js(click("Drain"))
         others = [one for one in machines if one is not source]
         await page.until(" || ".join(on(one.ip, "api") for one in others))
-        told = "It has the only copy of these volumes: data (api.service)"
+        told = "It has these volumes without a backup: data (api.service)"
         assert page.questions == [f"Move all units of {source.ip} to other machines?\n{told}"]
         assert [list(one.engine.image.draining) for one in machines if one.engine.leading] == [[source.id]]
 

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What podman's own generator makes of Quadlets, in Debian 13 and in the release that comes after it.
 
-``docs/quadlets.md`` has a row for each of these.
+``docs/quadlets.md`` has those that users notice.
 """
 
 from __future__ import annotations

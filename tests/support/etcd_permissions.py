@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What each part of a fleetd may write, asked of a running cluster's gateway without harm to it.
 
-The table is written down here once more, from docs/fleet-contract.md: what the collection grants is what is judged.
+The table is written down here once more, by hand: what the collection grants is what is judged.
 """
 
 from __future__ import annotations

@@ -52,11 +52,16 @@ def set_up_with_docker(lab: Lab) -> None:
     lab.play("site.yml")
 
 
-def set_up_with_podman_on_the_third(lab: Lab) -> None:
-    """Run site.yml for two machines with docker, and one with podman."""
+def choose_podman_for_the_third(lab: Lab) -> None:
+    """Remove docker from the third host, and have the inventory ask for podman there."""
     lab.on(lab.hosts[2], "apt-get purge --yes --quiet docker.io '?name(^docker-cli$)'")
     (lab.folder / "host_vars").mkdir()
     (lab.folder / f"host_vars/{lab.hosts[2]}.yml").write_text(json.dumps(PODMAN))
+
+
+def set_up_with_podman_on_the_third(lab: Lab) -> None:
+    """Run site.yml for two machines with docker, and one with podman."""
+    choose_podman_for_the_third(lab)
     lab.play("site.yml")
 
 

@@ -46,7 +46,7 @@ FAULTS = {
 
 @contextlib.contextmanager
 def cluster(folder: Path, name: str) -> Iterator[Lab]:
-    packages = {"bootstrap_extra_packages": ["curl", "keepalived"]}
+    packages = {"bootstrap_packages": ["curl", "keepalived"]}
     with Lab(folder, name, f"{name[:2]}-", 3, packages="installed", variables=packages) as lab:
         lab.on_all(_DISK)
         lab.play("site.yml")

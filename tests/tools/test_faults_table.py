@@ -36,12 +36,6 @@ def test_every_fault_has_a_test_with_its_number() -> None:
     assert {int(re.match(r"test_f(\d+)_", name)[1]) for name in faults_tests()} == WANTED  # type: ignore[index]
 
 
-def test_every_fault_has_a_result_in_the_documentation() -> None:
-    table = (FOLDER.parents[1] / "docs/faults.md").read_text(encoding="utf-8")
-    told = re.findall(r"^\| (F\d+(?:, F\d+)*) \|", table, re.MULTILINE)
-    assert [int(number) for row in told for number in re.findall(r"\d+", row)] == sorted({*WANTED, 28, 30})
-
-
 def test_the_table_is_complete() -> None:
     assert rows() == faults_tests()
 

@@ -131,5 +131,6 @@ def test_ports_are_listed_with_their_defaults(role: str) -> None:
     ports = {value for name, value in defaults.items() if name.endswith("_port") and name not in UDP_PORTS}
     assert all(f"UDP port {defaults[name]}" in first_column(role) for name in UDP_PORTS & defaults.keys())
     ports |= {*_reserved_ports.REPLICA_PORTS} if role == "service" else set()
+    ports |= {discovery.STORE_PORT, discovery.PEER_PORT} if role == "discovery" else set()
     listed = re.findall(r"TCP ports? (\d+)(?: to (\d+))?", first_column(role))
     assert {int(port) for span in listed for port in span if port} == ports

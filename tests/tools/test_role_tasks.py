@@ -68,7 +68,7 @@ def test_hosts_get_certificates_of_their_own_batch_by_batch(tmp_path: Path) -> N
     told = str(tmp_path / "{{ inventory_hostname }}.json")
     tell = {"content": "{{ __pki_signed.signed | to_json }}", "dest": told, "mode": "0600"}
     variables = {
-        "pki_address": "192.0.2.11",
+        "bootstrap_address": "192.0.2.11",
         "pki_users": [],
         "pki_packages": [],
         "pki_directory": str(tmp_path / "authorities"),

@@ -209,7 +209,7 @@ def test_the_inventory_has_them(up: Up) -> None:
     assert set(listed["machines"]["hosts"]) == set(listed["etcd"]["hosts"]) == set(NAMES)
     first = listed["_meta"]["hostvars"]["core-01"]
     # where other machines reach it: with libvirt Vagrant has a network of its own
-    address = first.get("etcd_address", first["ansible_host"])
+    address = first.get("bootstrap_address", first["ansible_host"])
     assert address["__ansible_unsafe"] == f"{up.prefix}.101"
 
 

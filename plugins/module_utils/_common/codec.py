@@ -27,10 +27,7 @@ class UnknownKeyError(ValueError):
 
 
 def exact(kind: type[T]) -> type[T]:
-    """Mark a dataclass that says what a user wants: :func:`decode` refuses unknown keys in it, at any depth.
-
-    Those in its ``RETIRED_KEYS`` are ignored: earlier versions have stored them, and nothing needs them any more.
-    """
+    """Mark a dataclass that says what a user wants: :func:`decode` refuses unknown keys in it, at any depth."""
     _EXACT.add(kind)
     return kind
 
@@ -129,7 +126,7 @@ def _decode(kind: t.Any, value: t.Any, shared: _SharedValues, path: str, is_exac
 
 def _record(kind: t.Any, data: dict[str, t.Any], shared: _SharedValues, path: str, is_exact: bool) -> t.Any:
     is_exact = is_exact or kind in _EXACT
-    known = {_SHARED_VALUES, *getattr(kind, "RETIRED_KEYS", ()), *(field.name for field in dataclasses.fields(kind))}
+    known = {_SHARED_VALUES, *(field.name for field in dataclasses.fields(kind))}
     if is_exact and (unknown := data.keys() - known):
         raise UnknownKeyError(f"{path}.{min(unknown)}")
     values = {}

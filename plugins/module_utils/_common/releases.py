@@ -132,8 +132,6 @@ class Release:
     :ivar secrets: for each service or other user of the cluster's secrets, the version of each that it has
     """
 
-    RETIRED_KEYS = ("addresses",)
-
     units: tuple[ReleaseUnit, ...] = ()
     undo: tuple[ReleaseUnit, ...] = ()
     description: str = ""

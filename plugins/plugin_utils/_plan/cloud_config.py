@@ -97,7 +97,7 @@ def problems_of(settings: CloudConfig, host: Host, cluster: Cluster, reached: st
         )
     yield from _bundle_problems(settings, host)
     if not reached:
-        yield (f"the address of {host.name} is not known: set cloud_config_address, or make ansible_host an IP address")
+        yield (f"the address of {host.name} is not known: set bootstrap_address, or make ansible_host an IP address")
     if host.values["fleet_python"] == "venv":
         yield "fleet_python needs a play: keep its default for the first boot, and run site.yml with it afterwards"
     etcd, fleet = host.values["etcd_group"], host.values["fleet_group"]

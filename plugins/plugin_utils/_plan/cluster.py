@@ -172,9 +172,7 @@ def _parts(
         docker=docker.plan_docker(host, cluster, controller) if "docker" in roles else None,
         fleet=fleet.plan_fleet(host, cluster, controller, users) if "fleet" in roles else None,
         network=network.plan_network(host, cluster, controller, by_group) if "network" in roles else None,
-        firewall=firewall.plan_firewall(host, cluster, controller, by_group, options.first_boot)
-        if "firewall" in roles
-        else None,
+        firewall=firewall.plan_firewall(host, cluster, controller, options.first_boot) if "firewall" in roles else None,
     )
 
 
@@ -280,7 +278,7 @@ def _host_plan(
 ) -> HostPlan:
     """:arg forms: whether a new etcd comes up, and needs all its members at the same time"""
     asked = Bootstrap.of(host.values)
-    wanted = asked.packages + asked.extra_packages if base else []
+    wanted = [*packages.BASE, *asked.packages] if base else []
     missing = host.missing([*wanted, *(name for part in parts.present for name in part.packages)])
     of_services = host.lacking(sorted(cluster.service_packages)) if parts.fleet else []
     hostname = asked.hostname if base and asked.hostname != host.facts.get("hostname") else ""

@@ -16,6 +16,8 @@ from .settings import Discovery
 STORE = "flotilla-discovery-store.service"
 #: What members talk to, where etcd itself does not speak the protocol.
 FACE = "flotilla-discovery.service"
+#: The folder of its etcd, and that one's ports on 127.0.0.1.
+DATA, STORE_PORT, PEER_PORT = "/var/lib/flotilla/discovery", 8088, 8089
 
 
 @dataclasses.dataclass(frozen=True)
@@ -38,12 +40,9 @@ class DiscoveryPlan:
 def problems_of(settings: Discovery, host: Host, reached: str) -> t.Iterator[str]:
     """All that is wrong with the values, each in one sentence."""
     if not is_address(reached):
-        yield (f"the address of {host.name} is not known: set discovery_address or make ansible_host an IP address")
-    if len({settings.port, settings.store_port, settings.peer_port}) < 3:
-        yield (
-            f"two of discovery_port, discovery_store_port and discovery_peer_port are {settings.port}: give three"
-            " different ones"
-        )
+        yield (f"the address of {host.name} is not known: set bootstrap_address or make ansible_host an IP address")
+    if settings.port in (STORE_PORT, PEER_PORT):
+        yield f"discovery_port is {settings.port}, which the service's own etcd needs: give another"
     version = host.version("etcd-server")
     if settings.protocol == "v2" and (parse(version) or ())[:2] >= (3, 6):
         yield (
@@ -66,11 +65,12 @@ def _strangers(settings: Discovery, host: Host, cluster: Cluster, packages: t.Se
 def plan_discovery(host: Host, cluster: Cluster, controller: Controller) -> DiscoveryPlan:
     """Decide about one host."""
     settings, reached = Discovery.of(host.values), address(host, "discovery_address")
-    v3, folder = settings.protocol == "v3", settings.pki_directory
+    v3, folder = settings.protocol == "v3", host.values["pki_host_directory"]
     url = f"{'https' if v3 else 'http'}://{in_url(reached)}:{settings.port}"
-    store_url = url if v3 else f"http://127.0.0.1:{settings.store_port}"
+    store_url = url if v3 else f"http://127.0.0.1:{STORE_PORT}"
     known = {**host.values, "host": in_url(reached), "url": url, "store_url": store_url}
-    packages = host.lacking(settings.packages)
+    known |= {"data": DATA, "peer_port": PEER_PORT}
+    packages = host.lacking(["etcd-server", "python3-requests", *([] if v3 else ["etcd-discovery"])])
 
     def unit(name: str) -> dict[str, str]:
         return {"path": f"/etc/systemd/system/{name}", "content": controller.render("discovery", f"{name}.j2", known)}
@@ -80,16 +80,16 @@ def plan_discovery(host: Host, cluster: Cluster, controller: Controller) -> Disc
         "name": STORE,
         "groups": [{"name": "etcd"}],
         "users": [{"name": "etcd", "group": "etcd", "home": "/var/lib/etcd"}],
-        "directories": [{"path": settings.data_dir, "owner": "etcd", "group": "etcd", "mode": "0700"}],
+        "directories": [{"path": DATA, "owner": "etcd", "group": "etcd", "mode": "0700"}],
         "files": [unit(STORE)],
         "ready": [{"type": "http", "url": f"{store_url}/health", "contains": '"health":"true"', **(tls if v3 else {})}],
-        "ready_timeout": settings.ready_timeout,
+        "ready_timeout": 60,
     }
     face = {
         "name": FACE,
         "files": [unit(FACE)],
         "ready": [{"type": "tcp", "host": reached, "port": settings.port}],
-        "ready_timeout": settings.ready_timeout,
+        "ready_timeout": 60,
     }
     keys = {"ca_cert": tls["ca"], "client_cert": tls["cert"], "client_key": tls["key"]}
     return DiscoveryPlan(

@@ -77,8 +77,7 @@ class Machine:
         #: Whether the engine is a part of the system's image, and no package.
         self.is_built_in = host.layout.has_bundle and not host.takes_packages
         self.in_use = bool(self.present.get("in_use"))
-        self.folder = asked.pki_directory or host.values["pki_host_directory"]
-        self.file_text = controller.text(asked.daemon_file) if asked.daemon_file else None
+        self.folder = host.values["pki_host_directory"]
         self.fingerprint = "".join(asked.repository_fingerprint.split()).upper()
         self.wanted = self._wanted()
         self.daemon = docker_files.settings(self._with_tls(), self._defaults(), self.present)
@@ -105,20 +104,15 @@ class Machine:
         }
 
     def _wanted(self) -> dict[str, t.Any]:
-        """What is asked for: variables, then the user's own file, then docker_daemon, which wins."""
+        """What is asked for: variables, then docker_daemon, which wins."""
         asked = self.asked
         variables = {
-            "storage-driver": asked.storage_driver,
             "bip": asked.bridge_address,
             "default-address-pools": asked.address_pools,
             "registry-mirrors": asked.registry_mirrors,
         }
-        try:
-            own = json.loads(self.file_text or "{}")
-        except ValueError:  # told with the problems
-            own = {}
         given = {key: value for key, value in variables.items() if value}
-        return docker_files.combined(docker_files.combined(given, own if isinstance(own, dict) else {}), asked.daemon)
+        return docker_files.combined(given, asked.daemon)
 
     @property
     def tls(self) -> dict[str, t.Any]:
@@ -148,11 +142,6 @@ class Machine:
             yield (
                 f'docker_probe_image is "{asked.probe_image}", which is not an image name such as flotilla/busybox:1'
             )
-        if self.file_text is not None:
-            of_file = list(docker_values.text_problems(asked.daemon_file, self.file_text))
-            yield from of_file
-            if of_file:
-                return
         networks = {
             name: self.cluster.hosts[name].facts["networks"]
             for name in self.cluster.playing
@@ -214,7 +203,7 @@ class Machine:
             )
         if self.wanted.get("live-restore"):
             yield (
-                "docker_rootless_user is set, but live-restore is true in docker_daemon or docker_daemon_file: its"
+                "docker_rootless_user is set, but live-restore is true in docker_daemon: its"
                 " containers end with docker; remove that key"
             )
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import collections
 import ipaddress
-import json
 import re
 import typing as t
 
@@ -19,20 +18,6 @@ OF_DOCKER = re.compile(r"^(docker\d+|docker_gwbridge|br-[0-9a-f]{12}|veth[0-9a-f
 REGISTRY = re.compile(r"^([a-z0-9]([a-z0-9.-]*[a-z0-9])?|\[[0-9a-f:]+\])(:[0-9]{1,5})?$")
 LISTEN = re.compile(r"^(\[([0-9a-fA-F:]+)\]|([0-9.]+)):([0-9]{1,5})$")
 TLS_KEYS = ("tls", "tlsverify", "tlscacert", "tlscert", "tlskey")
-
-
-# --- the user's own file -------------------------------------------------------------------------------------
-
-
-def text_problems(path: str, text: str) -> t.Iterator[str]:
-    """A file that holds no object in JSON."""
-    try:
-        content = json.loads(text)
-        reason = "" if isinstance(content, dict) else f"which holds a {type(content).__name__} instead of an object"
-    except ValueError as error:
-        reason = f"which is not valid JSON ({error})" if text else "which is missing or empty"
-    if reason:
-        yield f"docker_daemon_file is {path!r}, {reason}: give the path of a daemon.json on the controller"
 
 
 # --- networks -------------------------------------------------------------------------------------------------

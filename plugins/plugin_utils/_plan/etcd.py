@@ -398,9 +398,7 @@ def _start(settings: Etcd, cluster: Cluster, members: list[dict[str, str]], watc
     return _Start(idle, at_rest, with_data, decision if known else nothing)
 
 
-def _packages(settings: Etcd, from_distribution: bool) -> list[str]:
-    if settings.packages is not None:
-        return settings.packages
+def _packages(from_distribution: bool) -> list[str]:
     # modules ask members by HTTP
     return [*(["etcd-server", "etcd-client"] if from_distribution else []), "python3-requests"]
 
@@ -468,7 +466,7 @@ def plan_etcd(
             forks=cluster.forks,
             addresses=host.facts.get("addresses", ()),
         ),
-        packages=_packages(settings, release is None),
+        packages=_packages(release is None),
         wanted=wanted,
         release=release,
         release_due=release_due,

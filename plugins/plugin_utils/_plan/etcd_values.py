@@ -46,7 +46,7 @@ def member_problems(members: t.Sequence[Member]) -> list[str]:
         host, address, name = member["host"], member["address"], member["name"]
         if not address:
             problems.append(
-                f"the address of {host} is not known: set etcd_address for it, or make ansible_host an IP address"
+                f"the address of {host} is not known: set bootstrap_address for it, or make ansible_host an IP address"
             )
         elif not _usable(address):
             problems.append(f"etcd_address of {host} is {address!r}: give an IP address that other hosts can reach")
@@ -187,8 +187,6 @@ def problems(
             f"forks is {forks}: {quorum} of {len(members)} members must start at the same"
             " time, so run with --forks of at least that"
         )
-    if not 4 <= settings.bcrypt_cost <= 31:
-        errors.append(f"etcd_bcrypt_cost is {settings.bcrypt_cost}: give 4 to 31")
     if not re.fullmatch(r"\d+|(\d+(\.\d+)?(ms|s|m|h))+", settings.auto_compaction_retention):
         errors.append(
             f"etcd_auto_compaction_retention is {settings.auto_compaction_retention!r}: give a duration such as 1h or"

@@ -252,16 +252,13 @@ def lacks_protection(host: Host, wanted: FirewallPlan) -> bool:
     return _PROTECTION.findall(present) != _PROTECTION.findall(rules)
 
 
-def plan_firewall(
-    host: Host, cluster: Cluster, controller: Controller, by_group: bool = False, first_boot: bool = False
-) -> FirewallPlan:
+def plan_firewall(host: Host, cluster: Cluster, controller: Controller, first_boot: bool = False) -> FirewallPlan:
     """Decide about one host.
 
-    :arg by_group: whether the play goes by groups and so by ``firewall_enabled``, as site.yml does
     :arg first_boot: whether the rules are for the documents of a machine that does not exist yet
     """
     settings, present = Firewall.of(host.values), host.path("firewall_rules")
-    if settings.state == "absent" or (by_group and not host.values["firewall_enabled"]):
+    if not host.values["firewall_enabled"]:
         return FirewallPlan([], [], taken_away(host), due=present["kind"] != "absent")
     hosts = _hosts(host, cluster) if settings.hosts is None else {}
     if first_boot:  # the play that makes a machine without a known address also lets it in
@@ -275,7 +272,7 @@ def plan_firewall(
     own, due = hosts.get(host.name), present["text"] != rules
     return FirewallPlan(
         problems=list(_problems(settings, hosts)),
-        packages=settings.packages,
+        packages=["nftables"],
         service={
             "name": UNIT,
             "files": [

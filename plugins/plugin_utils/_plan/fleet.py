@@ -25,6 +25,8 @@ from .settings import Fleet
 
 NOTIFY_COMMAND, HEARTBEAT_URL = "/etc/fleet/notify", "/etc/fleet/heartbeat"
 LIBRARIES = ["python3-aiohttp", "python3-cryptography", "python3-dbus-fast"]
+#: The programs that applications need: for proxies, certificates, backups and moves of volumes.
+SERVICE_PACKAGES = ["btrfs-progs", "haproxy", "iproute2", "lego", "nftables", "restic", "rsync", "zstd"]
 
 COMMANDS = ("fleetctl", "flotilla")
 # bash reads those below /usr at the first Tab after the command, and those in /etc at each login
@@ -45,7 +47,7 @@ def server_problems(servers: t.Sequence[str]) -> t.Iterator[str]:
             " give the URLs of etcd"
         )
     elif any(server.startswith("https://:") for server in servers):
-        yield "the address of an etcd member is not known: set etcd_address for each of them"
+        yield "the address of an etcd member is not known: set bootstrap_address for each of them"
 
 
 def metadata_problems(metadata: t.Mapping[str, t.Any]) -> t.Iterator[str]:
@@ -111,7 +113,7 @@ def problems_of(
 
 # --- users of etcd ------------------------------------------------------------------------------------------------
 
-# The keys are those of docs/fleet-contract.md. Kinds that end with a slash stand for all keys below them.
+# The keys are those of src/flotilla/fleetd/cluster/keys.py. Kinds that end with a slash stand for all keys below them.
 ENGINE = ("leader", "notices", "target/", "assign/", "move/", "volume/")
 API = (
     "access",
@@ -313,9 +315,8 @@ def _configuration(
     host: Host, settings: Fleet, servers: t.Sequence[str], public_ip: str, with_users: bool, is_member: bool
 ) -> dict[str, t.Any]:
     """The content of fleet.conf."""
-    listening = {
-        key: getattr(settings, key) for key in ("listen", "listen_cafile", "listen_certfile", "listen_keyfile")
-    }
+    api = f"{host.values['pki_host_directory']}/fleet-api"
+    files = {"listen_cafile": f"{api}-ca.crt", "listen_certfile": f"{api}.crt", "listen_keyfile": f"{api}.key"}
     return {
         "etcd_servers": json.dumps(servers),
         "etcd_key_prefix": settings.etcd_key_prefix,
@@ -325,15 +326,12 @@ def _configuration(
         "public_ip": public_ip,
         "metadata": ",".join(sorted(f"{key}={value}" for key, value in settings.metadata.items())),
         "agent_ttl": settings.agent_ttl,
-        "engine_reconcile_interval": settings.engine_reconcile_interval,
-        "disable_engine": str(settings.disable_engine).lower(),
-        "verbosity": int(settings.debug),
         **os_updates.configuration(host, settings.reboot_window, len(servers)),
         **({"etcd_credentials": ETCD_CREDENTIALS} if with_users else {}),
         **({"notify_command": NOTIFY_COMMAND} if settings.notify_command else {}),
         **({"etcd_member": "true"} if settings.notify_command and is_member else {}),
         **({"heartbeat_url": HEARTBEAT_URL} if settings.heartbeat_url else {}),
-        **(listening if settings.listen else {}),
+        **({"listen": settings.listen, **files} if settings.listen else {}),
         **settings.extra_settings,
     }
 
@@ -341,7 +339,8 @@ def _configuration(
 def _parts(settings: Fleet, machine_id: str) -> dict[str, str]:
     """The user of each part of fleetd."""
     users = {"machine": machine_role(machine_id), "api": "fleet-api"}
-    return users if settings.disable_engine else {**users, "engine": "fleet-engine"}
+    is_disabled = str(settings.extra_settings.get("disable_engine")).lower() == "true"
+    return users if is_disabled else {**users, "engine": "fleet-engine"}
 
 
 def _files(
@@ -479,7 +478,7 @@ def plan_fleet(host: Host, cluster: Cluster, controller: Controller, etcd_users:
         "python3-yaml",
         *(["python3-venv"] if venv else LIBRARIES),
     ]
-    of_services = settings.service_packages if host.has_apt or host.layout.has_bundle else []
+    of_services = SERVICE_PACKAGES if host.has_apt or host.layout.has_bundle else []
     of_coreos = ["curl", "net-tools", "wget"] if settings.coreos_compat else []
     service = {
         "name": "fleet.service",
@@ -510,7 +509,7 @@ def plan_fleet(host: Host, cluster: Cluster, controller: Controller, etcd_users:
     }
     return FleetPlan(
         problems=problems_of(settings, servers, configuration, host, public_ip),
-        packages=[*([*libraries, *of_coreos] if settings.packages is None else settings.packages), *of_services],
+        packages=[*libraries, *of_coreos, *of_services],
         installs_haproxy=bool(host.missing({"haproxy"}.intersection(of_services))),
         public_ip=public_ip,
         venv=venv,

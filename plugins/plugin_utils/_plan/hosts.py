@@ -220,9 +220,9 @@ def canonical(value: t.Any) -> str:
 def address_of(host: str, variables: Values, address_variable: str, facts: Values | None = None) -> str:
     """Where other hosts reach this one, "" when that is not known.
 
-    :arg address_variable: the variable that a user sets for it, which comes first
+    :arg address_variable: a role's own variable for it, which comes before ``bootstrap_address``
     """
-    explicit = variables.get(address_variable)
+    explicit = variables.get(address_variable) or variables.get("bootstrap_address")
     if explicit:
         return canonical(explicit)
     candidate = variables.get("ansible_host") or host

@@ -93,7 +93,7 @@ def plan_member(host: Host, cluster: Cluster, controller: Controller, with_users
     command = {"path": NOTIFY_COMMAND, "content": f"{settings.notify_command}\n", "mode": "0600", "sensitive": True}
     return MemberPlan(
         problems=list(fleet.configuration_problems(configuration)),
-        packages=fleet.LIBRARIES if settings.packages is None else settings.packages,
+        packages=fleet.LIBRARIES,
         service={
             "name": NAME,
             "trees": [{"root": layout.relocated(ROOT), "packed": controller.program("fleet")}],

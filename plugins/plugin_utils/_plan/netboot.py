@@ -117,7 +117,7 @@ def _http(
         "files": [*files, *made.files],
         "absent": made.absent,
         "ready": [{"type": "http", "url": f"{server.url}/boot.ipxe", "contains": "#!ipxe"}],
-        "ready_timeout": settings.ready_timeout,
+        "ready_timeout": 60,
     }
 
 
@@ -133,7 +133,7 @@ def _dhcp(settings: Netboot, files: list[dict[str, t.Any]]) -> dict[str, t.Any]:
                 "contains": ":67",
             }
         ],
-        "ready_timeout": settings.ready_timeout,
+        "ready_timeout": 60,
     }
 
 
@@ -153,7 +153,7 @@ def plan_netboot(host: Host, cluster: Cluster, controller: Controller, present: 
     problems = [*made.problems, *_asset_problems(made.assets, controller)]
     if not interface:
         problems.append(f"netboot_address is {server.address}, which no interface of {host.name} has: correct it")
-    packages = host.lacking(settings.packages)
+    packages = host.lacking(["dnsmasq-base", "ipxe", "nginx"])
     if problems:
         return NetbootPlan(problems, packages, [], [], "")
 

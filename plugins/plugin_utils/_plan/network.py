@@ -28,6 +28,10 @@ from . import fleet, programs
 from .hosts import Cluster, Controller, Host, address, is_address
 from .settings import Network
 
+PACKAGES = (
+    *("conntrack", "iproute2", "iptables", "nftables", "python3-dnspython", "python3-h2"),
+    *("wireguard-go", "wireguard-tools"),
+)
 UNIT, SOCKET = "flotilla-supervisor.service", "flotilla-supervisor.socket"
 #: Units that the service starts when it needs them.
 HELPERS = ("flotilla-tunnel.service", "flotilla-proxy.service")
@@ -258,6 +262,6 @@ def plan_network(host: Host, cluster: Cluster, controller: Controller, by_group:
         return NetworkPlan(of_ranges)
     return NetworkPlan(
         problems=[*_host_problems(settings, host), *_cluster_problems(settings, host, machines)],
-        packages=settings.packages,
+        packages=list(PACKAGES),
         services=[_service(settings, host, controller)],
     )

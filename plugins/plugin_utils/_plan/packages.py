@@ -12,6 +12,9 @@ from . import requirements
 from .hosts import Cluster, Controller, Host
 from .settings import Bootstrap
 
+#: What every host needs.
+BASE = ("ca-certificates", "python3-requests")
+
 
 @dataclasses.dataclass(frozen=True)
 class PackagesPlan:
@@ -51,4 +54,4 @@ def installation(host: Host, missing: list[str], check_mode: bool) -> PackagesPl
 def plan_packages(host: Host, cluster: Cluster, _controller: Controller) -> PackagesPlan:
     """Decide about one host, for entry point ``packages``."""
     asked = Bootstrap.of(host.values)
-    return installation(host, host.missing(asked.packages + asked.extra_packages), cluster.check_mode)
+    return installation(host, host.missing(asked.packages), cluster.check_mode)

@@ -264,8 +264,7 @@ def plan_pki(host: Host, cluster: Cluster, controller: Controller, public_keys: 
     :arg public_keys: from ``host_keys.current``, which is the same for all hosts
     """
     settings = Pki.of(host.values)
-    fleet_api = _listening(cluster, "fleet_listen") if settings.fleet_api is None else settings.fleet_api
-    docker_api = _listening(cluster, "docker_listen") if settings.docker_api is None else settings.docker_api
+    fleet_api, docker_api = _listening(cluster, "fleet_listen"), _listening(cluster, "docker_listen")
     members = host_keys.members(host, cluster)
     member = host.name in members
 
@@ -308,7 +307,7 @@ def plan_pki(host: Host, cluster: Cluster, controller: Controller, public_keys: 
     if not member and host.path("pki_issuer")["kind"] != "absent":
         services.append(without_issuers(settings))
 
-    own = address(host, "pki_address")
+    own = address(host, "bootstrap_address")
     sans = _names(host, settings, own)
     renew_days = min(30, settings.days // 12) if settings.renew_days is None else settings.renew_days
     request = sealed(
@@ -330,7 +329,7 @@ def plan_pki(host: Host, cluster: Cluster, controller: Controller, public_keys: 
     }
     seal = host.facts.get("seals", {}).get("pki") or {"intact": False}
     rests = seal["intact"] and seal["wish"] == request["seal"] and seal["until"] - 86400 > host.answered_at
-    unknown = f"the address of {host.name} is not known: set pki_address or make ansible_host an IP address"
+    unknown = f"the address of {host.name} is not known: set bootstrap_address or make ansible_host an IP address"
     # only the host knows when its certificates were issued
     due = not rests or settings.reissue_before != ""
     note = host_keys.note_path(settings.directory)

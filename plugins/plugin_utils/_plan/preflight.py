@@ -127,31 +127,20 @@ def address_problems(host: Host, addresses: t.Mapping[str, str]) -> t.Iterator[s
             )
 
 
-def port_problems(host: Host, ports: t.Sequence[t.Mapping[str, t.Any]]) -> t.Iterator[str]:
-    """Ports of one host that are claimed twice or held by something else."""
-    claims: dict[tuple[str, int], set[str]] = collections.defaultdict(set)
-    for claim in ports:
-        claims[claim.get("proto") or "tcp", int(claim["port"])].add(claim["unit"])
-    for (proto, port), units in sorted(claims.items()):
-        shown = f"{proto} port {port}"
-        if not 0 < port < 65536:
-            yield f"{shown} for {', '.join(sorted(units))} does not exist; ports go from 1 to 65535."
-        if len(units) > 1:
-            yield f"{shown} is wanted by {' and by '.join(sorted(units))}; give each a port of its own."
-        holders = {
-            (entry["process"] or "an unknown process", entry["pid"], entry["unit"])
-            for entry in host.facts.get("listening", [])
-            if entry["proto"] == proto
-            and entry["port"] == port
-            and entry["unit"] not in units
-            and entry["process"] != NETWORK_PROBE
-        }
-        for process, pid, unit in sorted(holders):
-            place = f", process {pid}" + (f" of {unit}" if unit else "") if pid else ""
-            yield (
-                f"{shown}, which {', '.join(sorted(units))} needs, is used by {process}{place};"
-                " stop that or choose another port."
-            )
+def find_taken_ports(host: Host) -> t.Iterator[str]:
+    """Yield a sentence for each port of etcd on which something else listens."""
+    ports = {host.values[f"etcd_{kind}_port"] for kind in ("client", "peer", "metrics")}
+    holders = {
+        (one["port"], one["process"] or "an unknown process", one["pid"], one["unit"])
+        for one in host.facts.get("listening", [])
+        if one["proto"] == "tcp" and one["port"] in ports and one["unit"] != "etcd.service"
+        if one["process"] != NETWORK_PROBE
+    }
+    for port, process, pid, unit in sorted(holders):
+        place = f", process {pid}" + (f" of {unit}" if unit else "") if pid else ""
+        yield (
+            f"tcp port {port}, which etcd.service needs, is used by {process}{place}; stop that or choose another port."
+        )
 
 
 def clock_offset(host: Host) -> float:
@@ -291,19 +280,10 @@ def _is_member(host: Host, cluster: Cluster) -> bool:
 
 def _addresses(host: Host, cluster: Cluster, roles: t.Collection[str]) -> dict[str, str]:
     """Where other hosts are to reach a host, by the variable that says so."""
-    variables = ["bootstrap_address", *(["pki_address"] if "pki" in roles else [])]
+    variables = ["bootstrap_address"]
     # role etcd judges its members by itself
     variables += ["etcd_address"] if _is_member(host, cluster) and "etcd" not in roles else []
     return {variable: address(host, variable) for variable in variables}
-
-
-def _ports(host: Host, cluster: Cluster) -> list[dict[str, t.Any]]:
-    """The ports that a host needs, each with its unit."""
-    asked = Bootstrap.of(host.values).ports
-    if asked is not None:
-        return asked
-    ports = [host.values[f"etcd_{kind}_port"] for kind in ("client", "peer", "metrics")]
-    return [{"port": port, "unit": "etcd.service"} for port in ports if port and _is_member(host, cluster)]
 
 
 def together(problems: t.Iterable[Problem]) -> list[str]:
@@ -350,7 +330,7 @@ def _host_problems(
     yield from machine_id_problems(host)
     yield from hostname_problems(_hostname(host))
     yield from address_problems(host, addresses)
-    yield from port_problems(host, _ports(host, cluster))
+    yield from find_taken_ports(host) if _is_member(host, cluster) else ()
     yield from errors
 
 

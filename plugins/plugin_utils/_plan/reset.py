@@ -12,7 +12,6 @@ import typing as t
 from ...module_utils._common.config import ETCD_WAITS, normal_prefix
 from ...module_utils._common.network import KEY_DIRECTORY
 from ...module_utils._host.before import replaced_path
-from .._variables import defaults
 from . import discovery, etcd_programs, firewall, netboot, network, os_updates
 from .hosts import Cluster, Controller, Host, Values
 from .removal import removed, stopped
@@ -62,9 +61,9 @@ def _keys(host: Host) -> list[dict[str, t.Any]]:
     return [*single, {"key": f"{prefix}metadata/{machine}/", "prefix": True}]
 
 
-def _beside(discovery_data: str) -> list[dict[str, t.Any]]:
+def _beside() -> list[dict[str, t.Any]]:
     """The services of roles discovery and netboot. On a host that has no record of them they change nothing."""
-    data = {discovery.STORE: [f"{discovery_data or defaults('discovery')['discovery_data_dir']}/member"]}
+    data = {discovery.STORE: [f"{discovery.DATA}/member"]}
     return [
         removed({"name": name, "files": [{"path": f"/etc/systemd/system/{name}"}]}, data.get(name, ()))
         for name in (discovery.FACE, discovery.STORE, netboot.DHCP, netboot.HTTP)
@@ -79,13 +78,10 @@ def _without_secrets(fleet: Values) -> dict[str, t.Any]:
     return {**fleet, "files": others, "absent": [*gone, *map(replaced_path, gone)]}
 
 
-def plan_reset(
-    host: Host, cluster: Cluster, controller: Controller, present: Values, discovery_data: str = ""
-) -> ResetPlan:
+def plan_reset(host: Host, cluster: Cluster, controller: Controller, present: Values) -> ResetPlan:
     """Decide about one host.
 
     :arg present: what ``flotilla.cluster.cluster_plan`` says that the host has
-    :arg discovery_data: ``discovery_data_dir``, "" for its default
     """
     fleet = [service for service in present["services"] if service["name"] == "fleet.service"]
     services = [*(service for service in present["services"] if service not in fleet), *map(_without_secrets, fleet)]
@@ -108,7 +104,7 @@ def plan_reset(
         etcd_keys=_keys(host) if fleet and stays else [],
         services=[
             *(removed(service, _data(host, present, service["name"])) for service in services),
-            *_beside(discovery_data),
+            *_beside(),
             firewall.taken_away(host),
             _shared_folders(host),
         ],

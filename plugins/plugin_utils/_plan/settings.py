@@ -23,16 +23,15 @@ class Settings:
     @classmethod
     def of(cls: type[Asked], values: Values) -> Asked:
         """The settings among these variables."""
-        return cls(**{field.name: values[f"{cls.ROLE}_{field.name}"] for field in dataclasses.fields(cls)})
+        names = {one.name: one.metadata.get("variable", f"{cls.ROLE}_{one.name}") for one in dataclasses.fields(cls)}
+        return cls(**{name: values[variable] for name, variable in names.items()})
 
 
 @dataclasses.dataclass(frozen=True)
 class Bootstrap(Settings):
     ROLE = "bootstrap"
     packages: list[str]
-    extra_packages: list[str]
     hostname: str
-    ports: list[dict[str, t.Any]] | None
     etcd_group: str | None
     check_roles: list[str]
     systems: dict[str, list[str]] | None
@@ -52,8 +51,6 @@ class Pki(Settings):
     renewal_port: int
     reissue_before: str
     etcd_group: str | None
-    fleet_api: bool | None
-    docker_api: bool | None
     addresses: list[str] | None
     names: list[str] | None
     certificates: list[dict[str, t.Any]] | None
@@ -84,14 +81,13 @@ class Etcd(Settings):
     peer_port: int
     metrics_port: int
     source: str
-    packages: list[str] | None
     release_version: str
     release_mirror: str
     release_url: str
     release_sha256: str
     release_cache: str
     data_dir: str
-    pki_directory: str
+    pki_directory: str = dataclasses.field(metadata={"variable": "pki_host_directory"})
     heartbeat_interval: int
     election_timeout: int
     auto_compaction_retention: str
@@ -99,7 +95,6 @@ class Etcd(Settings):
     extra_flags: dict[str, t.Any]
     username: str | None
     password: str | None
-    bcrypt_cost: int
     ready_timeout: int
     scale_remove: list[str]
 
@@ -117,17 +112,14 @@ class Docker(Settings):
     version: str
     containerd_version: str
     daemon: dict[str, t.Any]
-    daemon_file: str
     log_max_size: str
     log_max_files: int
-    storage_driver: str
     bridge_address: str
     address_pools: list[dict[str, t.Any]]
     registry_mirrors: list[str]
     registries: list[dict[str, t.Any]]
     client_config: dict[str, t.Any]
     listen: str
-    pki_directory: str | None
     rootless_user: str
     podman_settings: dict[str, t.Any]
     podman_storage: dict[str, t.Any]
@@ -147,21 +139,13 @@ class Fleet(Settings):
     etcd_auth: bool
     metadata: dict[str, t.Any]
     agent_ttl: str
-    engine_reconcile_interval: float
-    disable_engine: bool
     reboot_window: str
-    debug: bool
     listen: str
-    listen_cafile: str
-    listen_certfile: str
-    listen_keyfile: str
     notify_command: str
     heartbeat_url: str
     extra_settings: dict[str, t.Any]
     coreos_compat: bool
     python: str
-    packages: list[str] | None
-    service_packages: list[str]
     ready_timeout: int
 
 
@@ -176,20 +160,17 @@ class Network(Settings):
     port: int
     incoming: bool
     encryption: bool
-    packages: list[str]
     ready_timeout: int
 
 
 @dataclasses.dataclass(frozen=True)
 class Firewall(Settings):
     ROLE = "firewall"
-    state: str
     allowed: list[str]
     allow_controller: bool
     hosts: list[str] | None
     ports: list[int] | None
     container_ports: str
-    packages: list[str]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -197,12 +178,6 @@ class Discovery(Settings):
     ROLE = "discovery"
     protocol: str
     port: int
-    store_port: int
-    peer_port: int
-    data_dir: str
-    pki_directory: str
-    packages: list[str]
-    ready_timeout: int
 
 
 @dataclasses.dataclass(frozen=True)
@@ -225,8 +200,6 @@ class Netboot(Settings):
     http_port: int
     directory: str
     secret_file: str
-    packages: list[str]
-    ready_timeout: int
 
 
 @dataclasses.dataclass(frozen=True)

@@ -1,9 +1,6 @@
 ---
-# Packages that every host needs. Those that are missing are installed in one go.
-bootstrap_packages: [ca-certificates, python3-requests]
-
-# Packages that later roles need, installed in the same apt call.
-bootstrap_extra_packages: []
+# Further packages for the host.
+bootstrap_packages: []
 
 # What packages of Debian 12 are called on the host, as {etcd-server: [etcd]}, for a distribution that roles do not know.
 bootstrap_package_names: {}
@@ -16,9 +13,6 @@ bootstrap_hostname: ""
 
 # IP address at which other hosts reach this one.
 bootstrap_address:
-
-# Ports that have to be free, or held by the unit listed with them.
-bootstrap_ports:
 
 # Inventory group of the etcd members. "" skips the checks of its size.
 bootstrap_etcd_group:

@@ -8,13 +8,7 @@ argument_specs:
       - Leaves what it found in C(__flotilla_look), which the other roles of this collection use instead of asking again.
     options:
       bootstrap_packages: &packages
-        description: Packages that every host needs. Those that are missing are installed in one go.
-        type: list
-        elements: str
-        default: [ca-certificates, python3-requests]
-      bootstrap_extra_packages: &extra_packages
-        description:
-          - Packages that later roles need, installed in the same apt call. That is faster than one call per role.
+        description: Further packages for the host. They are installed in one call with those that the roles need.
         type: list
         elements: str
         default: []
@@ -34,30 +28,10 @@ argument_specs:
         default: ""
       bootstrap_address: &address
         description:
-          - IP address at which other hosts reach this one.
+          - IP address at which other hosts reach this one. The addresses of all other roles default to it.
           - The default is C(ansible_host) or the name in the inventory where that is an IP address, else the address the host
             uses towards other networks.
         type: str
-      bootstrap_ports: &ports
-        description:
-          - Ports that have to be free, or held by the unit listed with them.
-          - The default is the ports of etcd on the hosts of O(bootstrap_etcd_group).
-        type: list
-        elements: dict
-        options:
-          port:
-            description: Number of the port.
-            type: int
-            required: true
-          unit:
-            description: The systemd unit that may hold it.
-            type: str
-            required: true
-          proto:
-            description: Protocol.
-            type: str
-            choices: [tcp, udp]
-            default: tcp
       bootstrap_etcd_group: &etcd_group
         description:
           - Inventory group of the etcd members. It must hold an odd number of hosts, unless C(etcd_allow_even) is true.
@@ -92,21 +66,19 @@ argument_specs:
     options:
       bootstrap_hostname: *hostname
       bootstrap_address: *address
-      bootstrap_ports: *ports
       bootstrap_etcd_group: *etcd_group
       bootstrap_check_roles: *check_roles
       bootstrap_systems: *systems
       bootstrap_clock_tolerance: *clock_tolerance
   packages:
-    short_description: Install packages only
+    short_description: Install packages only (internal)
     description: Inspects the host unless that has been done in this play, and installs the packages that are missing.
     options:
       bootstrap_packages: *packages
-      bootstrap_extra_packages: *extra_packages
       bootstrap_package_names: *package_names
       bootstrap_apt_cache_valid: *apt_cache_valid
   look:
-    short_description: Inspect the host only
+    short_description: Inspect the host only (internal)
     description: Leaves what it found in C(__flotilla_look). Nothing is changed.
     options: {}
   bundle:
@@ -115,7 +87,7 @@ argument_specs:
     options:
       bootstrap_bundle: *bundle
   fetch_release:
-    short_description: Download a release archive to the controller and verify it
+    short_description: Download a release archive to the controller and verify it (internal)
     description:
       - For roles that install a program that is not packaged. Messages name the variables C(NAME_release_url) and
         C(NAME_release_sha256) of the role.
@@ -150,12 +122,12 @@ argument_specs:
             type: path
             required: true
   install_release:
-    short_description: Unpack a release that was fetched into a folder of its own
+    short_description: Unpack a release that was fetched into a folder of its own (internal)
     description: The folder is created atomically.
     options:
       bootstrap_release: *release
   prune_versions:
-    short_description: Remove versions of a program that are neither in use nor about to be
+    short_description: Remove versions of a program that are neither in use nor about to be (internal)
     description: For roles that keep each version in a folder of its own. Files and links beside them stay.
     options:
       bootstrap_versions:

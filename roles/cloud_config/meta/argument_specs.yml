@@ -71,7 +71,7 @@ argument_specs:
         type: str
         default: "0600"
       cloud_config_address:
-        description: IP address at which other hosts reach the machine. The default is C(ansible_host).
+        description: IP address at which other hosts reach the machine. The default is C(bootstrap_address).
         type: str
       cloud_config_addresses:
         description: >-

@@ -22,26 +22,3 @@ argument_specs:
         description: Port of the service.
         type: int
         default: 8087
-      discovery_store_port:
-        description: Port on 127.0.0.1 of the etcd behind a v2 service.
-        type: int
-        default: 8088
-      discovery_peer_port:
-        description: Port on 127.0.0.1 that the etcd behind the service needs and nobody uses.
-        type: int
-        default: 8089
-      discovery_data_dir:
-        description: Folder of the tokens on the host.
-        type: path
-        default: /var/lib/flotilla/discovery
-      discovery_pki_directory:
-        description: Folder of keys and certificates on the host. The default is C(pki_host_directory). Needed for v3.
-        type: path
-      discovery_packages:
-        description: Packages of the distribution. They are installed when missing.
-        type: list
-        elements: str
-      discovery_ready_timeout:
-        description: Seconds that the service may take to start and to answer.
-        type: int
-        default: 60

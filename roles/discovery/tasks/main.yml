@@ -18,7 +18,6 @@
     rolespec_validate: false
   vars:
     bootstrap_packages: "{{ __discovery_plan.packages }}"
-    bootstrap_extra_packages: []
   when: __discovery_plan.packages | length > 0
 
 - name: Run the service

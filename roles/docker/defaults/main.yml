@@ -11,9 +11,6 @@ docker_repository_url: ""
 # Suite in that repository.
 docker_repository_suite:
 
-# Components of that repository.
-docker_repository_components: [stable]
-
 # Path on the controller of the key, ASCII-armored, that signs the repository.
 docker_repository_key: ""
 
@@ -29,20 +26,14 @@ docker_version: ""
 # Version of containerd.io to install from that repository. "" takes the newest when it is installed.
 docker_containerd_version: ""
 
-# Keys of /etc/docker/daemon.json. They override the defaults of this role, all other variables and docker_daemon_file.
+# Keys of /etc/docker/daemon.json. They override the defaults of this role and all other variables.
 docker_daemon: {}
-
-# Path on the controller of a daemon.json of your own, which is merged into the defaults of this role.
-docker_daemon_file: ""
 
 # Size at which a container's log is rotated.
 docker_log_max_size: 10m
 
 # How many logs of a container are kept.
 docker_log_max_files: 3
-
-# Storage driver. "" leaves the choice to docker.
-docker_storage_driver: ""
 
 # Address and network of the default bridge, such as 10.201.0.1/24. "" leaves the choice to docker.
 docker_bridge_address: ""
@@ -61,9 +52,6 @@ docker_client_config: {}
 
 # Address and port at which docker listens for clients with a certificate from the CA docker-ca. "" for none.
 docker_listen: ""
-
-# Folder on the hosts with keys and certificates of role pki.
-docker_pki_directory:
 
 # User on the host that runs rootless docker. "" runs docker as root.
 docker_rootless_user: ""

@@ -26,11 +26,6 @@ argument_specs:
       docker_repository_suite:
         description: Suite in that repository.
         type: str
-      docker_repository_components:
-        description: Components of that repository.
-        type: list
-        elements: str
-        default: [stable]
       docker_repository_key:
         description: Path on the controller of the key, ASCII-armored, that signs the repository.
         type: path
@@ -57,16 +52,12 @@ argument_specs:
         default: ""
       docker_daemon:
         description:
-          - Keys of C(/etc/docker/daemon.json). They override the defaults of this role, all other variables and
-            O(docker_daemon_file); dictionaries are merged key by key, lists are replaced.
+          - Keys of C(/etc/docker/daemon.json). They override the defaults of this role and all other variables;
+            dictionaries are merged key by key, lists are replaced.
           - Keys that the host had before the first run stay, unless they are V(null) here. Keys added by hand since then are
             removed, so give them here.
         type: dict
         default: {}
-      docker_daemon_file:
-        description: Path on the controller of a C(daemon.json) of your own, which is merged into the defaults of this role.
-        type: path
-        default: ""
       docker_log_max_size:
         description: Size at which a container's log is rotated, with the drivers C(json-file) and C(local).
         type: str
@@ -75,10 +66,6 @@ argument_specs:
         description: How many logs of a container are kept, with the drivers C(json-file) and C(local).
         type: int
         default: 3
-      docker_storage_driver:
-        description: Storage driver. The default leaves the choice to docker.
-        type: str
-        default: ""
       docker_bridge_address:
         description: Address and network of the default bridge, such as V(10.201.0.1/24). The default leaves the choice to docker.
         type: str
@@ -137,9 +124,6 @@ argument_specs:
           - The default is no port at all.
         type: str
         default: ""
-      docker_pki_directory:
-        description: Folder on the hosts with keys and certificates of role P(flotilla.cluster.pki#role).
-        type: path
       docker_rootless_user:
         description:
           - User on the host that runs rootless docker. The user has to exist,

@@ -9,7 +9,7 @@ etcd_address:
 etcd_name: "{{ inventory_hostname }}"
 
 # Name of the cluster, used only when it is formed. Two clusters in one network need two names.
-etcd_token: flotilla
+etcd_token: "{{ pki_cluster | default('flotilla') }}"
 
 # How the members of a new cluster find each other: by the inventory (static), by a token (discovery), or by SRV records
 # of a DNS domain (srv). It matters only until the cluster is formed.
@@ -34,10 +34,10 @@ etcd_discovery_token_file: "{{ inventory_dir | default(playbook_dir, true) }}/.d
 etcd_discovery_ca:
 
 # Certificate that members present to the registry, a file on the hosts that the user etcd may read.
-etcd_discovery_cert: "{{ etcd_pki_directory }}/etcd-server.crt"
+etcd_discovery_cert: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/etcd-server.crt"
 
 # Key of that certificate.
-etcd_discovery_key: "{{ etcd_pki_directory }}/etcd-server.key"
+etcd_discovery_key: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/etcd-server.key"
 
 # Domain whose records _etcd-server-ssl._tcp name the members. Their targets have to be names in the members' certificates.
 etcd_discovery_srv: ""
@@ -59,9 +59,6 @@ etcd_metrics_port: 2381
 # distribution's packages.
 etcd_source: auto
 
-# Packages of the distribution. They are installed when missing.
-etcd_packages:
-
 # Version of the release. "" keeps the one that members have; for a new cluster, and for etcd_upgrade.yml, it is the newest
 # etcd 3.6 whose archives this collection knows.
 etcd_release_version: ""
@@ -80,9 +77,6 @@ etcd_release_cache: ~/.cache/flotilla/etcd
 
 # Data directory on the host, used only by this member.
 etcd_data_dir: /var/lib/etcd
-
-# Folder of keys and certificates on the host, as role pki fills it.
-etcd_pki_directory: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}"
 
 # Milliseconds between two heartbeats of the leader.
 etcd_heartbeat_interval: 100
@@ -113,10 +107,6 @@ etcd_username:
 # Password of that user.
 etcd_password:
 
-# The bcrypt cost of etcd's password hashes, 4 to 31; each step doubles the time of a login. The collection's own passwords are
-# 40 random characters, which cannot be guessed; use 10 for passwords that people choose.
-etcd_bcrypt_cost: 4
-
 # Seconds that a member may take to start and to answer.
 etcd_ready_timeout: 60
 
@@ -136,20 +126,11 @@ etcd_backup_fetch_keep: 30
 # Seconds that a snapshot may take.
 etcd_backup_timeout: 600
 
-# Minimum days until a certificate expires. For a short-lived one, a third of its lifetime is enough.
-etcd_check_certificate_days: 21
-
-# Minimum days until a CA expires. site.yml renews it in the last third of its lifetime.
-etcd_check_authority_days: 365
-
 # Maximum share of its quota that a database may use.
 etcd_check_quota: 0.8
 
 # Maximum share of the data disk that may be in use.
 etcd_check_disk: 0.85
-
-# Whether etcd_check.yml compares the data of all members, which takes longer with more keys.
-etcd_check_hash: true
 
 # Snapshot on the controller from which etcd_restore.yml restores the cluster.
 etcd_restore_snapshot: ""

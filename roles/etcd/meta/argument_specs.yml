@@ -13,15 +13,14 @@ argument_specs:
         default: etcd
       etcd_address:
         description: IP address at which other hosts reach this member. Set it in the inventory, as other members
-          need it too.
+          need it too. The default is C(bootstrap_address).
         type: str
       etcd_name:
         description: Name of this member in the cluster.
         type: str
       etcd_token:
-        description: Name of the cluster, used only when it is formed. Two clusters in one network need two names.
+        description: Name of the etcd cluster, used only when it is formed. The default is C(pki_cluster).
         type: str
-        default: flotilla
       etcd_bootstrap:
         description: 'How the members of a new cluster find each other: by the inventory (static), by a token (discovery),
           or by SRV records of a DNS domain (srv). It matters only until the cluster is formed.'
@@ -101,10 +100,6 @@ argument_specs:
           - distribution
           - release
         default: auto
-      etcd_packages:
-        description: Packages of the distribution. They are installed when missing.
-        type: list
-        elements: str
       etcd_release_version:
         description: Version of the release. "" keeps the one that members have; for a new cluster, and for etcd_upgrade.yml,
           it is the newest etcd 3.6 whose archives this collection knows.
@@ -131,9 +126,6 @@ argument_specs:
         description: Data directory on the host, used only by this member.
         type: path
         default: /var/lib/etcd
-      etcd_pki_directory:
-        description: Folder of keys and certificates on the host. The default is C(pki_host_directory).
-        type: path
       etcd_heartbeat_interval:
         description: Milliseconds between two heartbeats of the leader.
         type: int
@@ -178,11 +170,6 @@ argument_specs:
         description: Password of that user.
         type: str
         no_log: true
-      etcd_bcrypt_cost:
-        description: The bcrypt cost of etcd's password hashes, 4 to 31; each step doubles the time of a login. The collection's
-          own passwords are 40 random characters, which cannot be guessed; use 10 for passwords that people choose.
-        type: int
-        default: 4
       etcd_ready_timeout:
         description: Seconds that a member may take to start and to answer.
         type: int
@@ -209,14 +196,6 @@ argument_specs:
         description: Seconds that a snapshot may take.
         type: int
         default: 600
-      etcd_check_certificate_days:
-        description: Minimum days until a certificate expires. For a short-lived one, a third of its lifetime is enough.
-        type: int
-        default: 21
-      etcd_check_authority_days:
-        description: Minimum days until a CA expires. site.yml renews it in the last third of its lifetime.
-        type: int
-        default: 365
       etcd_check_quota:
         description: Maximum share of its quota that a database may use.
         type: float
@@ -225,10 +204,6 @@ argument_specs:
         description: Maximum share of the data disk that may be in use.
         type: float
         default: 0.85
-      etcd_check_hash:
-        description: Whether etcd_check.yml compares the data of all members, which takes longer with more keys.
-        type: bool
-        default: true
       etcd_restore_snapshot:
         description: Snapshot on the controller from which etcd_restore.yml restores the cluster. A relative path begins where
           ansible-playbook is called.
@@ -257,7 +232,7 @@ argument_specs:
         type: str
         default: ''
   fetch:
-    short_description: Download a release of etcd to the controller and verify it
+    short_description: Download a release of etcd to the controller and verify it (internal)
     description:
       - Changes nothing on hosts. Run it first, and a play stops before any change when the release cannot be downloaded or
         fails verification.

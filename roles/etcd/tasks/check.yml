@@ -10,8 +10,6 @@
     data_dir: "{{ etcd_data_dir }}"
     certificates: "{{ __etcd_plan.certificates }}"
     limits: &limits
-      certificate_days: "{{ etcd_check_certificate_days }}"
-      authority_days: "{{ etcd_check_authority_days }}"
       quota: "{{ etcd_check_quota }}"
       disk: "{{ etcd_check_disk }}"
   register: __etcd_seen
@@ -20,7 +18,7 @@
 - name: check | Query the cluster
   flotilla.cluster.etcd_cluster_info:
     members: "{{ __etcd_access.names }}"
-    hash: "{{ etcd_check_hash }}"
+    hash: true
     limits: *limits
   module_defaults:
     group/flotilla.cluster.etcd: "{{ __etcd_access.patient }}"

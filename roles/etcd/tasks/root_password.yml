@@ -3,7 +3,7 @@
 - name: root_password | Give root the controller's password
   flotilla.cluster.etcd_root_password:
     password: "{{ __etcd_root_password }}"
-    directory: "{{ etcd_pki_directory }}"
+    directory: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}"
     port: "{{ etcd_client_port }}"
     etcdctl: "{{ __etcd_plan.programs }}/etcdctl"
     endpoints: "{{ __etcd_access.login.endpoints }}"

@@ -1,9 +1,6 @@
 ---
-# Whether site.yml sets up the firewall, or else removes it. A play that runs the role directly always sets it up.
+# Whether the rules are installed, or else removed.
 firewall_enabled: true
-
-# Whether the rules are installed.
-firewall_state: present
 
 # Addresses and networks, besides the cluster's hosts, that may reach the ports.
 firewall_allowed: []
@@ -19,6 +16,3 @@ firewall_ports:
 
 # A range of TCP ports, such as 32768-60999, that is closed in addition to the ports of replicas; "" for none.
 firewall_container_ports: ""
-
-# Packages of the distribution. They are installed when missing.
-firewall_packages: [nftables]

@@ -7,15 +7,9 @@ argument_specs:
         addresses that are named. All other traffic is left alone.
     options:
       firewall_enabled:
-        description: Whether C(site.yml) sets up the firewall, or else removes it. A play that runs the role directly always
-          sets it up.
+        description: Whether the rules are installed, or else removed.
         type: bool
         default: true
-      firewall_state:
-        description: Whether the rules are installed.
-        type: str
-        choices: [present, absent]
-        default: present
       firewall_allowed:
         description: Addresses and networks, besides the cluster's hosts, that may reach the ports.
         type: list
@@ -42,8 +36,3 @@ argument_specs:
           A range of TCP ports, such as 32768-60999, that is closed in addition to the ports of replicas; "" for none.
         type: str
         default: ""
-      firewall_packages:
-        description: Packages of the distribution. They are installed when missing.
-        type: list
-        elements: str
-        default: [nftables]

@@ -31,30 +31,12 @@ fleet_public_ip:
 # TTL of a machine's lease. When a machine is silent for this long, its units move.
 fleet_agent_ttl: 5s
 
-# Seconds between the engine's full reconciliations; it also reacts to each change. The leader's lease lasts five intervals.
-fleet_engine_reconcile_interval: 2.0
-
-# Whether this machine leaves scheduling to others.
-fleet_disable_engine: false
-
 # When a machine that needs a reboot may reboot automatically, one machine of the cluster at a time, such as
 # "Sun 02:00-04:00", in the machine's time zone. "" leaves reboots to you.
 fleet_reboot_window: ""
 
-# Whether fleetd logs details.
-fleet_debug: false
-
 # Address and port at which the API listens over TCP, for clients with a certificate. "" means the Unix socket only.
 fleet_listen: ""
-
-# CA whose clients may use the API over TCP.
-fleet_listen_cafile: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/fleet-api-ca.crt"
-
-# Certificate of the API.
-fleet_listen_certfile: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/fleet-api.crt"
-
-# Key of the API's certificate.
-fleet_listen_keyfile: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/fleet-api.key"
 
 # Shell command that runs on one machine when a notice appears, and when it is resolved. It gets the text on standard input, one
 # line per notice, and as JSON {"text": ...} in the variable FLEET_NOTICES. It runs as an unprivileged user.
@@ -73,12 +55,6 @@ fleet_coreos_compat: false
 
 # Where fleet's Python libraries come from: the distribution's packages, or a virtual environment from the package index.
 fleet_python: distribution
-
-# Packages of the distribution. They are installed when missing.
-fleet_packages:
-
-# Packages with the programs that applications need: for proxies, certificates, backups and standby copies.
-fleet_service_packages: [btrfs-progs, haproxy, iproute2, lego, nftables, restic, rsync, zstd]
 
 # Seconds that fleet may take to start and to show this machine.
 fleet_ready_timeout: 60

@@ -38,47 +38,24 @@ argument_specs:
         type: dict
         default: {}
       fleet_public_ip:
-        description: IP address of this machine that fleet shows.
+        description: IP address of this machine that fleet shows. The default is C(bootstrap_address).
         type: str
       fleet_agent_ttl:
         description: TTL of a machine's lease. When a machine is silent for this long, its units move.
         type: str
         default: 5s
-      fleet_engine_reconcile_interval:
-        description: >-
-          Seconds between the engine's full reconciliations; it also reacts to each change. The leader's lease lasts five
-          intervals.
-        type: float
-        default: 2.0
-      fleet_disable_engine:
-        description: Whether this machine leaves scheduling to others.
-        type: bool
-        default: false
       fleet_reboot_window:
         description: When a machine that needs a reboot may reboot automatically, one machine of the cluster at a time, such as
           C(Sun 02:00-04:00), in the machine's time zone. "" leaves reboots to you; on Flatcar and Fedora CoreOS it
           means any time, if etcd has three members or more.
         type: str
         default: ""
-      fleet_debug:
-        description: Whether fleetd logs details.
-        type: bool
-        default: false
       fleet_listen:
         description: >-
           Address and port at which the API listens with TLS, such as V(0.0.0.0:49153), for clients with an access key or a
           certificate. "" means the Unix socket only.
         type: str
         default: ''
-      fleet_listen_cafile:
-        description: CA whose clients may use the API over TCP. The default is C(fleet-api-ca.crt) in C(pki_host_directory).
-        type: path
-      fleet_listen_certfile:
-        description: Certificate of the API. The default is C(fleet-api.crt) in C(pki_host_directory).
-        type: path
-      fleet_listen_keyfile:
-        description: Key of the API's certificate. The default is C(fleet-api.key) in C(pki_host_directory).
-        type: path
       fleet_notify_command:
         description: >-
           Shell command that runs on one machine when a notice appears, and when it is resolved. It gets the text on standard
@@ -111,17 +88,6 @@ argument_specs:
           - distribution
           - venv
         default: distribution
-      fleet_packages:
-        description: Packages of the distribution. They are installed when missing.
-        type: list
-        elements: str
-      fleet_service_packages:
-        description: >-
-          Packages with the programs that applications need: for proxies, certificates, backups and moves of volumes. They are installed
-          on hosts with apt, so that a deployment needs no package manager. A deployment that needs a missing one is refused.
-        type: list
-        elements: str
-        default: [btrfs-progs, haproxy, iproute2, lego, nftables, restic, rsync, zstd]
       fleet_ready_timeout:
         description: Seconds that fleet may take to start and to show this machine.
         type: int

@@ -39,21 +39,11 @@ netboot_range: []
 netboot_gateway: ""
 netboot_dns: []
 
-# Port and processes of the HTTP server.
+# Port of the HTTP server.
 netboot_http_port: 8090
-netboot_http_workers: 2
 
 # Folder on this server.
 netboot_directory: /var/lib/flotilla/netboot
 
 # File on the controller with the secret from which folder names are derived.
 netboot_secret_file: "{{ inventory_dir }}/.netboot/{{ inventory_hostname }}.secret"
-
-# Where undionly.kpxe and snponly.efi are.
-netboot_tftp_directory: /usr/lib/ipxe
-
-# Packages of the distribution. They are installed when missing.
-netboot_packages: [dnsmasq-base, ipxe, nginx]
-
-# Seconds that the services may take to start and to answer.
-netboot_ready_timeout: 60

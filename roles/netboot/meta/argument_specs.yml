@@ -105,10 +105,6 @@ argument_specs:
         description: Port of the HTTP server.
         type: int
         default: 8090
-      netboot_http_workers:
-        description: Processes of the HTTP server.
-        type: int
-        default: 2
       netboot_directory:
         description: Folder on this server.
         type: path
@@ -116,16 +112,3 @@ argument_specs:
       netboot_secret_file:
         description: File on the controller with the secret from which folder names are derived. It is created if missing.
         type: path
-      netboot_tftp_directory:
-        description: Folder on this server with C(undionly.kpxe) and C(snponly.efi).
-        type: path
-        default: /usr/lib/ipxe
-      netboot_packages:
-        description: Packages of the distribution. They are installed when missing.
-        type: list
-        elements: str
-        default: [dnsmasq-base, ipxe, nginx]
-      netboot_ready_timeout:
-        description: Seconds that the services may take to start and to answer.
-        type: int
-        default: 60

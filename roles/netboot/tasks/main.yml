@@ -38,7 +38,6 @@
     rolespec_validate: false
   vars:
     bootstrap_packages: "{{ __netboot_plan.packages }}"
-    bootstrap_extra_packages: []
   when: __netboot_plan.packages | length > 0
 
 - name: Install kernel, initramfs and image

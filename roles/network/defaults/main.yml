@@ -26,8 +26,5 @@ network_incoming: true
 # it for all machines.
 network_encryption: true
 
-# Packages of the distribution. They are installed when missing.
-network_packages: [conntrack, iproute2, iptables, nftables, python3-dnspython, python3-h2, wireguard-go, wireguard-tools]
-
 # Seconds that a machine may take to join the network and to reach all others.
 network_ready_timeout: 60

@@ -50,12 +50,6 @@ argument_specs:
           trust. Set it for all machines.
         type: bool
         default: true
-      network_packages:
-        description: >-
-          Packages of the distribution. They are installed when missing.
-        type: list
-        elements: str
-        default: [conntrack, iproute2, iptables, nftables, python3-dnspython, python3-h2, wireguard-go, wireguard-tools]
       network_ready_timeout:
         description: >-
           Seconds that a machine may take to join the network and to reach all others.

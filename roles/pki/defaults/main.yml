@@ -39,15 +39,6 @@ pki_reissue_before: ""
 # Inventory group of the etcd members. Its hosts get certificates for etcd itself.
 pki_etcd_group:
 
-# Whether hosts get a certificate for the fleet API over TCP. The default is whether any host sets fleet_listen.
-pki_fleet_api:
-
-# Whether hosts get a certificate for docker's API over TCP. The default is whether any host sets docker_listen.
-pki_docker_api:
-
-# IP address at which other hosts reach this one.
-pki_address:
-
 # IP addresses in the certificates of a host, besides the loopback ones.
 pki_addresses:
 

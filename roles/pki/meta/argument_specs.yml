@@ -67,17 +67,6 @@ argument_specs:
       pki_etcd_group:
         description: Inventory group of the etcd members. Its hosts get certificates for etcd itself.
         type: str
-      pki_fleet_api:
-        description: Whether hosts get a certificate for the fleet API over TCP. The default is whether any host sets
-          fleet_listen.
-        type: bool
-      pki_docker_api:
-        description: Whether hosts get a certificate for docker's API over TCP. The default is whether any host sets
-          docker_listen.
-        type: bool
-      pki_address:
-        description: IP address at which other hosts reach this one.
-        type: str
       pki_addresses:
         description: IP addresses in the certificates of a host, besides the loopback ones.
         type: list

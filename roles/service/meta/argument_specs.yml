@@ -138,8 +138,8 @@ argument_specs:
       networks:
         description: >-
           Maps each network that it is in to a list of its further names there. Services of one network reach one
-          another by name, at any port and from any machine, also those of other deployments. The default is
-          C(DEPLOYMENT_default).
+          another by name, at any port and from any machine, also those of other applications. The default is
+          C(APPLICATION_default).
         type: dict
       endpoint_mode:
         description: >-
@@ -155,14 +155,14 @@ argument_specs:
         default: false
       uses:
         description: >-
-          Services beyond its networks that its containers reach by name, of any deployment, such as V(shop-db).
+          Services beyond its networks that its containers reach by name, of any application, such as V(shop-db).
           V(database=shop-db) gives one another name.
         type: list
         elements: str
       etcd:
         description: >-
           Whether its containers get etcd's API, for configuration, locks and leader election, at the address in their
-          variables C(ETCD_ENDPOINTS) and C(ETCDCTL_ENDPOINTS). They see only the keys of their own deployment.
+          variables C(ETCD_ENDPOINTS) and C(ETCDCTL_ENDPOINTS). They see only the keys of their own application.
         type: bool
         default: false
       cloud_metadata:
@@ -229,7 +229,7 @@ argument_specs:
         elements: str
       external_volumes:
         description: >-
-          Names of those of its volumes that belong to another deployment, or to none. They are never removed with this
+          Names of those of its volumes that belong to another application, or to none. They are never removed with this
           one.
         type: list
         elements: str
@@ -241,7 +241,7 @@ argument_specs:
         type: raw
       standby:
         description: >-
-          Interval, such as V(1m) or V(30s), at which all volumes of the deployment are copied to another machine. When
+          Interval, such as V(1m) or V(30s), at which all volumes of the application are copied to another machine. When
           their machine dies, their services start there, and lose what was written since. They are stopped while their
           machine is cut off, and so B(also while etcd has no quorum). The volumes are then on btrfs, where a database
           commits more slowly.
@@ -345,7 +345,7 @@ argument_specs:
             type: float
       after:
         description: >-
-          Services of the same deployment that have to be up before this one is deployed, or have run when they are
+          Services of the same application that have to be up before this one is deployed, or have run when they are
           C(once). It stops before them.
         type: list
         elements: str
@@ -433,7 +433,7 @@ argument_specs:
         type: int
       namespaces:
         description: >-
-          Maps V(network), V(pid) or V(ipc) to another service of the deployment, the same for all three, whose first
+          Maps V(network), V(pid) or V(ipc) to another service of the application, the same for all three, whose first
           replica shares that namespace with this service's containers. They run on its machine, and restart with it. It
           is updated by a restart. With V(network), C(ports), C(announce), C(networks) and C(uses) belong to that
           service.
@@ -460,7 +460,7 @@ argument_specs:
             type: str
           target:
             description: >-
-              Port of the containers, for a service of the same deployment. The default is the one in its C(announce).
+              Port of the containers, for a service of the same application. The default is the one in its C(announce).
             type: int
           host:
             description: >-
@@ -696,7 +696,7 @@ argument_specs:
         elements: str
   # end of keys
   packages:
-    short_description: Install the packages that services need
+    short_description: Install the packages that services need (internal)
     description:
       - Fails if a host cannot install them. Machines that join later get them from C(site.yml).
     options:

@@ -19,7 +19,6 @@
     rolespec_validate: false
   vars:
     bootstrap_packages: "{{ service_packages }}"
-    bootstrap_extra_packages: []
 
 # Units may go to any of the hosts, and would fail there.
 - name: packages | Fail if packages are missing

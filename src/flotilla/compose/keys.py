@@ -149,7 +149,7 @@ KEYS: dict[str, Key] = {
     "services.*.depends_on.*.restart": _ignored("it keeps running while the other one is updated", False),
     "services.*.depends_on.*.condition": Key("`service_completed_successfully` makes the other one run `once`"),
     "services.*.deploy.endpoint_mode": Key("`endpoint_mode`: with `dnsrr` its names resolve to its replicas"),
-    "services.*.deploy.labels": _option("--label"),
+    "services.*.deploy.labels": _option("--label", "so they are labels of its containers, unlike in Swarm"),
     "services.*.deploy.mode": Key("`global`; `replicated-job` and `global-job` run `once`"),
     "services.*.deploy.placement.constraints": Key(
         "`node.labels.KEY == VALUE` is metadata of machines. `node.platform.os == linux` always holds, `node.role` has"

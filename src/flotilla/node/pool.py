@@ -119,7 +119,7 @@ def _make(image: Path) -> None:
 def mount(create: bool = False) -> None:
     """Have the pool mounted. Without ``create`` it has to exist."""
     if create and not shutil.which("btrfs"):
-        raise CtlError("lacks btrfs-progs: run site.yml, which installs fleet_service_packages")
+        raise CtlError("lacks btrfs-progs: run site.yml")
     POOL.mkdir(mode=0o700, parents=True, exist_ok=True)
     with POOL.with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)

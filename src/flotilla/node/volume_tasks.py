@@ -116,7 +116,7 @@ def take_over(name: str) -> contextlib.AbstractContextManager[Storage]:
 
 def rsync(name: str, *arguments: str, allowed: Sequence[int] = (0,)) -> None:
     if not shutil.which("rsync"):
-        raise CtlError("lacks rsync: run site.yml, which installs fleet_service_packages")
+        raise CtlError("lacks rsync: run site.yml")
     _unlink_shared(Path(arguments[-1]))
     # a unit that is stopped has succeeded for systemd, unless it is of this type
     done = run(*_as_unit("receive", name), "--service-type=oneshot", "--wait", "--pipe", *_RSYNC, *arguments)

@@ -58,7 +58,7 @@ def _of_proxies(deployment: Deployment, state: ClusterState, reports: Sequence[M
             yield from [f"proxy {one.name}: on {host}, {why[name]}" for host, why in refusals if name in why][:1]
         lacking = [report.name for report in own if "keepalived" in report.get(ListResources).missing_programs]
         if lacking and _shared_address(one):
-            yield f"{', '.join(lacking)} lacks keepalived: add it to bootstrap_extra_packages, and run site.yml"
+            yield f"{', '.join(lacking)} lacks keepalived: add it to bootstrap_packages, and run site.yml"
 
 
 def _judge_engines(deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport]) -> Iterator[str]:
@@ -134,7 +134,7 @@ def _needed_alone(release: Release, state: ClusterState) -> set[str]:
 
 def _of_machine(report: MachineReport, packages: set[str], needed: set[str]) -> Iterator[str]:
     if missing := sorted(packages.intersection(report.get(ListResources).missing_programs)):
-        yield f"{report.name} lacks {' and '.join(missing)}: run site.yml, which installs fleet_service_packages"
+        yield f"{report.name} lacks {' and '.join(missing)}: run site.yml"
     for container in report.get(ListResources).containers:
         if taken := [name for name in (container.name, *container.volumes) if name in needed]:
             yield (

@@ -175,7 +175,7 @@ def apply_change(
 
 
 def keep_previous(known: Secrets, after: Secrets, release: Release) -> Secrets:
-    """Return changed secrets with their previous values. One that the current release runs with is never dropped."""
+    """Return changed secrets, each with one previous value: if there are two, one that the current release has."""
     in_use = {version for versions in release.secrets.values() for version in versions.values()}
     previous = {}
     for name, present in after.secrets.items():

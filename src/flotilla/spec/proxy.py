@@ -40,7 +40,7 @@ class Listen:
 
     service: str = key("Name of the service. Only a redirect has none.", default="")
     target: int = key(
-        "Port of the containers, for a service of the same deployment. The default is the one in its C(announce).",
+        "Port of the containers, for a service of the same application. The default is the one in its C(announce).",
         default=0,
     )
     host: str = key(

@@ -139,8 +139,8 @@ class Service:
     )
     networks: Mapping[str, object] = key(
         "Maps each network that it is in to a list of its further names there. Services of one network reach one"
-        " another by name, at any port and from any machine, also those of other deployments. The default is"
-        " C(DEPLOYMENT_default).",
+        " another by name, at any port and from any machine, also those of other applications. The default is"
+        " C(APPLICATION_default).",
         default_factory=dict,
         guard=True,
     )
@@ -152,13 +152,13 @@ class Service:
     )
     internal: bool = key("Whether its containers reach nothing but other services.", default=False)
     uses: Sequence[str] = key(
-        "Services beyond its networks that its containers reach by name, of any deployment, such as V(shop-db)."
+        "Services beyond its networks that its containers reach by name, of any application, such as V(shop-db)."
         " V(database=shop-db) gives one another name.",
         default=(),
     )
     etcd: bool = key(
         "Whether its containers get etcd's API, for configuration, locks and leader election, at the address in their"
-        " variables C(ETCD_ENDPOINTS) and C(ETCDCTL_ENDPOINTS). They see only the keys of their own deployment.",
+        " variables C(ETCD_ENDPOINTS) and C(ETCDCTL_ENDPOINTS). They see only the keys of their own application.",
         default=False,
     )
     cloud_metadata: bool = key(
@@ -209,7 +209,7 @@ class Service:
         default=(),
     )
     external_volumes: Sequence[str] = key(
-        "Names of those of its volumes that belong to another deployment, or to none. They are never removed with this"
+        "Names of those of its volumes that belong to another application, or to none. They are never removed with this"
         " one.",
         default=(),
         guard=True,
@@ -222,7 +222,7 @@ class Service:
         guard=True,
     )
     standby: str = key(
-        "Interval, such as V(1m) or V(30s), at which all volumes of the deployment are copied to another machine. When"
+        "Interval, such as V(1m) or V(30s), at which all volumes of the application are copied to another machine. When"
         " their machine dies, their services start there, and lose what was written since. They are stopped while their"
         " machine is cut off, and so B(also while etcd has no quorum). The volumes are then on btrfs, where a database"
         " commits more slowly.",
@@ -246,7 +246,7 @@ class Service:
     )
     resources: Resources = key("Resource limits of a replica, which fleet also reserves for it.", default=Resources())
     after: Sequence[str] = key(
-        "Services of the same deployment that have to be up before this one is deployed, or have run when they are"
+        "Services of the same application that have to be up before this one is deployed, or have run when they are"
         " C(once). It stops before them.",
         default=(),
     )
@@ -314,7 +314,7 @@ class Service:
     )
 
     namespaces: Mapping[str, object] = key(
-        "Maps V(network), V(pid) or V(ipc) to another service of the deployment, the same for all three, whose first"
+        "Maps V(network), V(pid) or V(ipc) to another service of the application, the same for all three, whose first"
         " replica shares that namespace with this service's containers. They run on its machine, and restart with it."
         " It is updated by a restart. With V(network), C(ports), C(announce), C(networks) and C(uses) belong to"
         " that service.",
@@ -348,7 +348,7 @@ class Service:
     has_single_data: bool = False
     """Whether it mounts data of a service with ``constraints.single``, and so is fenced with that."""
     standby_seconds: int = 0
-    """The shortest ``standby`` of its deployment, if it has ``data``."""
+    """The shortest ``standby`` of its application, if it has ``data``."""
     file_groups: Sequence[str] = ()
     """The groups of the cluster's files that its containers may get, beside that of its application."""
     pinned_image: str = ""

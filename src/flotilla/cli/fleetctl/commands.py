@@ -376,16 +376,6 @@ COMMANDS = {
     ),
     "verify": Command(".change:verify", "", "UNIT", _SSH),
     "version": Command("", "print the version", example="fleetctl version"),
-    "web": Command(
-        ".web:web",
-        "show the cluster as a page in this computer's browser, live",
-        "",
-        (
-            Flag("no-browser", False, "only print the address"),
-            Flag("write", False, "let the page restart units, drain machines and rebalance"),
-        ),
-        example="fleetctl --tunnel=core-01 web --write",
-    ),
     "__complete": Command(".complete:words", "", "POINT BREAKS LINE", interspersed=False),
 }
 

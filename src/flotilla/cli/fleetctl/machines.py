@@ -49,7 +49,7 @@ def _name_volumes(session: Session, machine: str) -> None:
     try:
         if volumes := session.client.unsaved(machine):
             legend = session.machine_legend(machine)
-            err(f"WARNING: {legend} has the only copy of these volumes: {', '.join(volumes)}")
+            err(f"WARNING: {legend} has these volumes without a backup: {', '.join(volumes)}")
     except CtlError as exc:
         err(f"WARNING: volumes without a backup may stay behind: {session.with_names(str(exc))}")
 

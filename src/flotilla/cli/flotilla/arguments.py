@@ -455,7 +455,7 @@ _VERBS = (
     _Verb("drain node-2", "cluster", "move all replicas and volumes off machines, until undrain", _add_drain),
     _Verb("undrain node-2", "cluster", "use drained machines again", _add_machines),
     _Verb("notify --test", "cluster", "try whether alarms and the heartbeat arrive", _add_notify),
-    _Verb("web --write", "cluster", "show the applications in this computer's browser", _add_web),
+    _Verb("web --write", "web", "show the applications in this computer's browser", _add_web),
     _Verb(
         "completion bash",
         "completion",

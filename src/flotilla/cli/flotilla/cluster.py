@@ -39,10 +39,3 @@ def notify_command(context: Context) -> int:
     for kind, variable in _VARIABLES.items():
         out(f"{variable}: {results[kind] or done[kind] if kind in results else 'not set'}")
     return int(any(results.values()))
-
-
-def web_command(context: Context) -> int:
-    from ..fleetctl.web import web
-
-    context.set_flags(COMMANDS["web"].flags, write=context.arguments.write, no_browser=context.arguments.no_browser)
-    return web(context.session, [])

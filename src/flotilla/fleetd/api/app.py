@@ -9,7 +9,7 @@ Where it differs from upstream on purpose is listed in ``tests/fleet/test_contra
 ``/machines/ID/drain``, ``usage`` and ``volumes``, ``/rebalance``, ``/announcements``, ``/notices``, ``/files``,
 ``/backups``, ``/inventory``, ``/operations``, ``/streams``, ``/overview``, ``/job-runs``, ``/test-alarm``,
 ``/applications``, ``/images``, ``/machine-requests``, ``/volumes``, ``/volume-moves``,
-``/version``, ``/access``, ``/audit``, and roles. ``GET /records`` is for the page of ``fleetctl web``.
+``/version``, ``/access``, ``/audit``, and roles. ``GET /records`` is for the page of ``flotilla web``.
 """
 
 from __future__ import annotations

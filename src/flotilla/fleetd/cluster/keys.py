@@ -1,7 +1,21 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The names of fleet's keys in etcd; ``docs/fleet-contract.md`` says what they hold and who writes them."""
+"""The names of fleet's keys in etcd. Values are JSON; ``_plan/fleet.py`` says which etcd user may write which.
+
+* ``unit/NAME``: a unit's options and desired state. ``target/NAME``: its machine, or why it has none.
+* ``assign/MACHINE/NAME``: its content for that machine. ``state/MACHINE/NAME``: what the machine reports, on its lease.
+* ``presence/``, ``member/``: machines, and members of etcd that are none, on leases. ``drain/``, ``metadata/``: what
+  was set for them. ``leader``: the engine that leads. ``notices``: what needs attention.
+* ``ask/``, ``answer/``: short calls between machines. ``move/``: what ``rebalance`` asks for.
+* ``job/``: the last and next run of a scheduled job. ``cut/``: when a run was stopped in the middle.
+* ``peer/``, ``endpoints/``, ``requests/``: a machine's tunnel, its containers, and the draining ones that its proxy
+  still uses. ``network/``: an application's names and routes. ``announce/``: addresses of replicas that are up.
+* ``application/``: a history. ``release/``: a release with its rollback. ``file/``: encrypted files.
+* ``volume/``: where data are. ``found/``: data without such a record. ``snapshot/``: snapshots and standby copies.
+  ``protection/``: an application's backups and verifications.
+* ``access``: hashes of access keys, grants and limits.
+"""
 
 from __future__ import annotations
 

@@ -186,7 +186,7 @@ def of_machines(machines: Mapping[str, str], image: Image) -> Iterator[Notice]:
         if image.is_gone(machine_id):
             text = (
                 f"machine {_legend(machine_id, place)} is gone: switch it on, or if it does not come back, run "
-                f"'fleetctl drain {machine_id}', and it is missed no more"
+                f"'flotilla drain {machine_id}', and it is missed no more"
             )
             yield Notice("machine", f"{machine_id} gone", text, lasts=LATER, public=True)
     for machine in (*image.presence.values(), *image.members.values()):

@@ -110,16 +110,16 @@ def test_running_machines_are_hosts(folder):
 
 def test_machines_behind_a_port_are_told_the_address_they_have_among_themselves(folder):
     inventory = vagrant_inventory(folder)
-    assert inventory.hosts["core-01"].get_vars()["etcd_address"] == "192.168.56.101"
-    assert inventory.hosts["core-04"].get_vars()["fleet_public_ip"] == "192.168.56.104"
-    assert "etcd_address" not in inventory.hosts["core-02"].get_vars()
+    assert inventory.hosts["core-01"].get_vars()["bootstrap_address"] == "192.168.56.101"
+    assert inventory.hosts["core-04"].get_vars()["bootstrap_address"] == "192.168.56.104"
+    assert "bootstrap_address" not in inventory.hosts["core-02"].get_vars()
 
 
 def test_machines_of_libvirt_reach_each_other_elsewhere_than_vagrant_does(folder):
     (folder / "status").write_text(STATUS + "1763848000,core-02,metadata,provider,libvirt\n")
     second = vagrant_inventory(folder).hosts["core-02"].get_vars()
-    assert (second["ansible_host"], second["etcd_address"]) == ("10.0.3.12", "192.168.56.102")
-    assert "etcd_address" not in vagrant_inventory(folder, address_prefix="").hosts["core-02"].get_vars()
+    assert (second["ansible_host"], second["bootstrap_address"]) == ("10.0.3.12", "192.168.56.102")
+    assert "bootstrap_address" not in vagrant_inventory(folder, address_prefix="").hosts["core-02"].get_vars()
 
 
 @pytest.mark.parametrize(
@@ -134,9 +134,9 @@ def test_machines_of_libvirt_reach_each_other_elsewhere_than_vagrant_does(folder
 )
 def test_addresses_are_those_of_config_rb(folder, settings, expected):
     (folder / "config.rb").write_text(settings)
-    assert vagrant_inventory(folder).hosts["core-01"].get_vars()["etcd_address"] == f"{expected}.101"
+    assert vagrant_inventory(folder).hosts["core-01"].get_vars()["bootstrap_address"] == f"{expected}.101"
     given = vagrant_inventory(folder, address_prefix="10.9.9")
-    assert given.hosts["core-01"].get_vars()["etcd_address"] == "10.9.9.101"
+    assert given.hosts["core-01"].get_vars()["bootstrap_address"] == "10.9.9.101"
 
 
 def test_docker_listens_where_config_rb_has_a_port_for_it(folder):

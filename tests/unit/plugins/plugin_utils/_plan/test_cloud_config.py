@@ -238,7 +238,7 @@ def test_all_that_is_wrong_with_a_member_comes_at_once():
     sentences = (
         "cloud_config_media is iso and cloud_config_target is ec2: give nocloud",
         "cloud_config_member puts private keys into the document of core-01",
-        "the address of core-01 is not known: set cloud_config_address",
+        "the address of core-01 is not known: set bootstrap_address",
         "fleet_python needs a play",
         "core-01 is neither in the group etcd nor in machines",
     )

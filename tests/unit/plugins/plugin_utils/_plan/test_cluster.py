@@ -131,7 +131,7 @@ def test_whatever_variables_are_set_to_ends_in_sentences(wrong):
     ("name", "value", "sentence"),
     [
         ("fleet_metadata", ["rack"], "argument 'fleet_metadata' is of type list"),
-        ("fleet_engine_reconcile_interval", -2, "fleet_engine_reconcile_interval is -2.0: must be 0 or greater"),
+        ("fleet_ready_timeout", -2, "fleet_ready_timeout is -2: must be 0 or greater"),
         ("firewall_enabled", "enabled", 'firewall_enabled is "enabled": give true or false'),
         ("etcd_client_port", 99999, "etcd_client_port is 99999: ports end at 65535"),
         ("etcd_data_dir", "etcd", "etcd_data_dir is 'etcd': give an absolute path"),

@@ -50,6 +50,6 @@ def test_what_cannot_work_comes_at_once():
     problems = discovery.plan_discovery(one, cluster(one), Memory()).problems
     assert [text.partition(":")[0] for text in problems] == [
         "the address of core-01 is not known",
-        "two of discovery_port, discovery_store_port and discovery_peer_port are 8088",
+        "discovery_port is 8088, which the service's own etcd needs",
         "discovery_protocol is v2, but etcd 3.6.4-1 of this host has no v2 API, which only etcd up to 3.5 has",
     ]

@@ -85,21 +85,6 @@ def test_a_bridge_address_of_a_wrong_form(bip):
     ]
 
 
-@pytest.mark.parametrize(
-    ("text", "wrong"),
-    [
-        ("", "which is missing or empty"),
-        ("{", "which is not valid JSON"),
-        ("[1]", "which holds a list instead of an object"),
-        ("{}", ""),
-    ],
-)
-def test_the_users_own_file(text, wrong):
-    found = list(docker_values.text_problems("daemon.json", text))
-    assert len(found) == (1 if wrong else 0)
-    assert all(wrong in sentence and "'daemon.json'" in sentence for sentence in found)
-
-
 SECRET = "hunter2hunter2"
 CA = "-----BEGIN CERTIFICATE-----\nabc\n-----END CERTIFICATE-----"
 

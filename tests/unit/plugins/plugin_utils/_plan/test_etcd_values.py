@@ -99,7 +99,6 @@ def test_members(members, words):
         ({"auto_compaction_retention": "1d"}, "etcd_auto_compaction_retention is '1d'"),
         ({"auto_compaction_retention": ""}, "etcd_auto_compaction_retention is ''"),
         ({"forks": 1}, "forks is 1: 2 of 3 members must start at the same time"),
-        ({"bcrypt_cost": 3}, "etcd_bcrypt_cost is 3: give 4 to 31"),
         ({"election_timeout": 400}, "etcd_election_timeout is 400: give at least five times"),
     ],
 )

@@ -144,22 +144,20 @@ def test_hosts_of_the_cluster_are_never_shut_out():
 
 
 def test_the_rules_can_go_whatever_else_is_asked():
-    plan = planned(state="absent", ports=[])
+    plan = planned(enabled=False, ports=[])
     assert (plan.problems, plan.packages, plan.service["state"]) == ([], [], "restored")
     assert plan.service["restore"] == [firewall.RULES, "/usr/lib/flotilla/firewall", firewall.UNIT_FILE]
 
 
 def test_switched_off_it_is_removed_from_hosts_that_have_it():
     for seen, due in (({}, False), (having(firewall_rules="table"), True)):
-        plan = plans.plan_cluster(three(seen, firewall_enabled=False, fleet_service_packages=[]), Memory(), SITE).hosts[
-            "core-01"
-        ]
+        plan = plans.plan_cluster(three(seen, firewall_enabled=False), Memory(), SITE).hosts["core-01"]
         assert ("firewall" in plan.due, plan.firewall.service) == (due, firewall.taken_away(host()))
         assert firewall.taken_away(host()) not in plan.services
-        assert "nftables" not in plan.packages
-    # a play that runs the role itself asks for it by that
     one = dataclasses.replace(host(firewall_enabled=False), role="firewall")
-    assert "nftables" in plans.plan_cluster(cluster(one), Memory(), ["firewall"], "core-01").hosts["core-01"].packages
+    assert (
+        "nftables" not in plans.plan_cluster(cluster(one), Memory(), ["firewall"], "core-01").hosts["core-01"].packages
+    )
 
 
 def test_a_switch_that_is_neither_on_nor_off_is_told():

@@ -70,7 +70,7 @@ def test_nothing_is_installed_or_written_below_usr(release: str, engine: str, ow
         ("ID=flatcar\nVERSION_ID=3510.3.0", {}, {}, "update it to 4081 or newer"),
         (FLATCAR, {"layout": {"below_opt": True}}, {}, "set bootstrap_bundle"),
         (FLATCAR, {"engines": ["dockerd"]}, {"docker_engine": "podman"}, "the system has no podman"),
-        (FLATCAR, {}, {"bootstrap_extra_packages": ["jq"]}, "jq cannot be installed, as /usr is read-only"),
+        (FLATCAR, {}, {"bootstrap_packages": ["jq"]}, "jq cannot be installed, as /usr is read-only"),
         (FLATCAR, {}, {"fleet_python": "venv"}, "the bundle has fleet's libraries"),
     ],
 )

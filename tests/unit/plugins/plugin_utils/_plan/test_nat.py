@@ -10,8 +10,9 @@ import json
 import typing as t
 
 import pytest
+from ansible_collections.flotilla.cluster.plugins.action.cluster_plan import read_host
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import cluster as plans
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import is_translated
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import address, is_translated
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._variables import ROLES
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host
 
@@ -23,7 +24,7 @@ def inside(address: str) -> dict[str, t.Any]:
 
 
 def planned(inner: str, outer: str) -> plans.ClusterPlan:
-    given = dict.fromkeys(("bootstrap_address", "etcd_address", "fleet_public_ip"), outer)
+    given = {"bootstrap_address": outer}
     return plans.plan_cluster(
         cluster(host(1), host(2, inside(inner), ansible_host=inner, **given), host(3)), Memory(), ROLES
     )
@@ -73,3 +74,8 @@ def test_a_host_listens_at_its_own_address_and_is_known_by_the_outer_one():
 def test_a_foreign_address_that_no_router_explains_is_still_refused():
     said = "\n".join(planned(INNER, "10.0.0.13").problems)
     assert "is not an address of the host" in said
+
+
+def test_a_host_outside_the_play_has_the_address_that_the_inventory_gives_it():
+    other = read_host("core-02", {"core-02": {"ansible_host": "127.0.0.1", "bootstrap_address": "198.51.100.12"}})
+    assert {address(other, name) for name in ("etcd_address", "fleet_public_ip")} == {"198.51.100.12"}

@@ -192,13 +192,21 @@ def test_names_that_are_no_host_names(name: str) -> None:
         ("0.0.0.0", "etcd_address '0.0.0.0' cannot be reached by other hosts; give an address of its network card."),
         ("ff02::1", "etcd_address 'ff02::1' cannot be reached by other hosts; give an address of its network card."),
         ("fe80::1", "etcd_address 'fe80::1' cannot be reached by other hosts; give an address of its network card."),
-        ("", "the address is not known: set etcd_address, or ansible_host to an IP address."),
     ],
 )
 def test_an_address_that_cannot_be(address: str, sentence: str) -> None:
     hosts = three()
     hosts["core-02"].values["etcd_address"] = address
     assert problems(hosts) == [f"core-02: {sentence}"]
+
+
+def test_one_variable_gives_all_roles_the_address() -> None:
+    hosts = three()
+    hosts["core-02"].values["etcd_address"] = ""
+    assert problems(hosts) == []
+    hosts["core-02"].values["bootstrap_address"] = ""
+    (problem,) = problems(hosts)
+    assert problem.startswith("core-02: the address is not known: set bootstrap_address")
 
 
 def test_one_wrong_address_in_two_variables_is_told_once() -> None:
@@ -214,22 +222,6 @@ def test_an_address_may_be_written_in_another_way() -> None:
     hosts = three()
     hosts["core-02"].values["etcd_address"] = "2001:0DB8:0:0::2"
     assert problems(hosts) == []
-
-
-def test_a_port_that_two_units_want() -> None:
-    hosts = three()
-    wanted = [{"port": 2379, "unit": "etcd.service"}, {"port": "2379", "unit": "fleet.service"}]
-    hosts["core-03"].values["bootstrap_ports"] = wanted
-    assert problems(hosts) == [
-        "core-03: tcp port 2379 is wanted by etcd.service and by fleet.service; give each a port of its own."
-    ]
-
-
-@pytest.mark.parametrize("port", [0, -1, 65536])
-def test_a_port_that_does_not_exist(port: int) -> None:
-    hosts = three()
-    hosts["core-03"].values["bootstrap_ports"] = [{"port": port, "unit": "etcd.service", "proto": "udp"}]
-    assert problems(hosts) == [f"core-03: udp port {port} for etcd.service does not exist; ports go from 1 to 65535."]
 
 
 # --- hosts beside each other --------------------------------------------------------------------------------------
@@ -270,11 +262,10 @@ def test_names_that_differ_only_in_case() -> None:
 def test_one_address_for_two_hosts_is_told_once() -> None:
     hosts = three()
     for name in ("core-02", "core-03"):
-        hosts[name].values.update(etcd_address="192.0.2.12", pki_address="192.0.2.12")
+        hosts[name].values.update(etcd_address="192.0.2.12", bootstrap_address="192.0.2.12")
         hosts[name].facts["addresses"] += ["192.0.2.12"]
-    hosts["core-01"].values["pki_address"] = "192.0.2.11"
     assert problems(hosts, roles=["pki"]) == [
-        "core-02, core-03: they have the same etcd_address and pki_address, 192.0.2.12; give each its own."
+        "core-02, core-03: they have the same bootstrap_address and etcd_address, 192.0.2.12; give each its own."
     ]
 
 

@@ -43,10 +43,8 @@ def test_defaults_have_no_problem():
     assert of_fleet() == []
 
 
-@pytest.mark.parametrize("key", ["agent_ttl", "engine_reconcile_interval"])
-def test_a_fleetd_without_the_role_has_the_same_defaults(key):
-    given = host().values[f"fleet_{key}"]
-    assert config.duration(key, str(given)) == getattr(config.Config(), key)
+def test_a_fleetd_without_the_role_has_the_same_lease():
+    assert config.duration("agent_ttl", host().values["fleet_agent_ttl"]) == config.Config().agent_ttl
 
 
 @pytest.mark.parametrize(
@@ -140,7 +138,7 @@ def test_what_role_fleet_takes(changed):
 def test_a_host_without_an_address_gets_no_certificate():
     one = host(ansible_host="core-01.example", seen={"default_address": ""})
     assert [text[:42] for text in pki.plan_pki(one, cluster(one), Memory(), {}).problems] == [
-        "the address of core-01 is not known: set p"
+        "the address of core-01 is not known: set b"
     ]
 
 

@@ -23,7 +23,7 @@ CLASSES = settings.Settings.__subclasses__()
 def test_each_setting_is_a_variable_that_the_role_describes(kind):
     with open(f"{_variables.FOLDER}/{kind.ROLE}/meta/argument_specs.yml") as stream:
         described = yaml.safe_load(stream)["argument_specs"]["main"]["options"]
-    named = {f"{kind.ROLE}_{field.name}" for field in dataclasses.fields(kind)}
+    named = {f"{kind.ROLE}_{field.name}" for field in dataclasses.fields(kind) if not field.metadata}
     assert named <= set(described)
     assert named <= set(_variables.defaults(kind.ROLE))
 
@@ -32,7 +32,7 @@ def test_defaults_are_worked_out_for_each_host():
     found = host(2, etcd_token="production").values
     assert found["etcd_name"] == "core-02"
     assert found["etcd_discovery_token_file"] == "/srv/.discovery/production.token"
-    assert found["etcd_packages"] is None
+    assert found["docker_packages"] is None
 
 
 def test_values_have_the_types_that_the_role_names():

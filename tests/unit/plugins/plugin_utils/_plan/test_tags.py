@@ -91,7 +91,7 @@ def test_on_a_running_cluster_each_role_runs_alone(selected, units):
 
 
 def test_only_the_packages_of_selected_roles_are_installed():
-    one = host(bootstrap_extra_packages=["vim"], bootstrap_hostname="new")
+    one = host(bootstrap_packages=["vim"], bootstrap_hostname="new")
     docker, base = (only(role, one).hosts["core-01"] for role in ("docker", "bootstrap"))
     assert ("docker.io" in docker.packages, "vim" in docker.packages, docker.hostname) == (True, False, "")
     assert ("docker.io" in base.packages, "vim" in base.packages, base.hostname) == (False, True, "new")

@@ -352,7 +352,7 @@ async function drainQuestion(id) {
   const question = `Move all units of ${machineName(id)} to other machines?`;
   try {
     const { unsaved } = await (await ask("GET", `${API}/machines/${id}/volumes`)).json();
-    return unsaved.length ? `${question}\nIt has the only copy of these volumes: ${unsaved.join(", ")}` : question;
+    return unsaved.length ? `${question}\nIt has these volumes without a backup: ${unsaved.join(", ")}` : question;
   } catch (error) {
     return `${question}\nVolumes without a backup may stay behind: ${error.message}`;
   }

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""``fleetctl web``: a page of the cluster in the browser of whoever runs it.
+"""``flotilla web``: a page of the cluster in the browser of whoever runs it.
 
 The browser talks to this process on the loopback, which passes on to fleetd what the page needs and nothing else. Other
 users of the computer reach the port, too, and so do other web sites by way of the browser. So every request needs a
@@ -27,11 +27,12 @@ from typing import NamedTuple
 from urllib.parse import parse_qs, parse_qsl, urlsplit
 
 from ...client.api import ASK_TIMEOUT, STREAM_TIMEOUT
-from ...client.errors import CtlError, UsageError
+from ...client.errors import CtlError
 from ...client.session import Session, err, tell
 from ...client.wire import Connection, Response, WireError
 from ...common.unit.api import PREFIX, error_message
 from ...common.unit.name import APPLICATION_NAME
+from .context import Context
 
 FILES = {
     "/": ("index.html", "text/html"),
@@ -85,7 +86,7 @@ def refusal(method: str, path: str, headers: dict[str, str], port: int, secret: 
 
 
 class Upstream:
-    """fleetd, over the connection that fleetctl has, for several threads."""
+    """fleetd, over the connection that the command has, for several threads."""
 
     def __init__(self, session: Session) -> None:
         self._session = session
@@ -238,7 +239,7 @@ def open_browser(address: str, shown: threading.Event) -> None:
 
     In the home directory, as browsers in a snap see no other, and for as long as the browser needs it.
     """
-    with tempfile.NamedTemporaryFile("w", prefix="fleetctl-web-", suffix=".html", dir=Path.home()) as file:
+    with tempfile.NamedTemporaryFile("w", prefix="flotilla-web-", suffix=".html", dir=Path.home()) as file:
         file.write(f'<!DOCTYPE html><meta http-equiv="refresh" content="0; url={address}">')
         file.flush()
         webbrowser.open(Path(file.name).as_uri())
@@ -250,18 +251,15 @@ def has_browser() -> bool:
     return not sys.platform.startswith("linux") or bool(os.environ.get("DISPLAY") or os.environ.get("WAYLAND_DISPLAY"))
 
 
-def web(session: Session, arguments: list[str]) -> int:
-    if arguments:
-        raise UsageError(f"web takes no arguments, given is {arguments[0]}")
-    options = session.options
-    upstream = Upstream(session)
+def web_command(context: Context) -> int:
+    options, given, upstream = context.session.options, context.arguments, Upstream(context.session)
     upstream.check()
     cluster = os.path.basename(options.text("cluster")).removesuffix(".conf")
     name = cluster or options.text("tunnel") or urlsplit(options.text("endpoint")).hostname or os.uname().nodename
-    with Server(upstream, name, options.on("write")) as server:
+    with Server(upstream, name, given.write) as server:
         tell(server.address)
         err("This address is for you alone, and works on this computer until Ctrl-C")
-        if has_browser() and not options.on("no-browser"):
+        if has_browser() and not given.no_browser:
             threading.Thread(target=open_browser, args=(server.address, server.shown)).start()
         try:
             server.serve_forever()

@@ -1,0 +1,202 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Runs docs/guide.md from its first block to its last, as a user without root.
+
+Only what needs the internet is replaced: addresses, DNS, the registry, the CA, the storage and the chat.
+"""
+
+from __future__ import annotations
+
+import http.client
+import json
+import re
+import shlex
+import shutil
+import socket
+import ssl
+import subprocess
+import threading
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import dataclass, field, replace
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+
+import yaml
+from support import pebble
+from support.backup_server import serve_backups
+from support.commands import ROOT
+from support.lab import Lab
+from support.road import images
+from support.road.user import User, create_user
+from support.wait import wait
+
+BLOCKS = re.findall(r"^```(yaml|console)\n(.*?)^```$", (ROOT / "docs/guide.md").read_text(), re.MULTILINE | re.DOTALL)
+HOST, PASSWORD, SECONDS = "shop.example", "what the reader types", 600
+#: The reader's own application, which counts its visitors in the database.
+SOURCES = {
+    "Dockerfile": """FROM localhost/base:1
+COPY visit /www/cgi-bin/
+RUN chmod 755 /www/cgi-bin/visit
+CMD ["httpd", "-f", "-p", "8000", "-h", "/www"]
+STOPSIGNAL SIGKILL
+""",
+    "visit": """#!/bin/sh
+printf 'Content-Type: text/plain\\n\\n'
+psql -qAt "$DATABASE_URL" -c 'CREATE TABLE IF NOT EXISTS visits (n serial)' \\
+    -c 'INSERT INTO visits DEFAULT VALUES' -c 'SELECT count(*) FROM visits'
+""",
+}
+
+
+def merge(old: Any, new: Any) -> Any:
+    """Return a file's content with what a block adds to it."""
+    if not (isinstance(old, dict) and isinstance(new, dict)):
+        return new
+    return {**old, **{key: merge(old.get(key), value) for key, value in new.items()}}
+
+
+@contextmanager
+def serve_hooks(address: str) -> Iterator[tuple[str, list[str]]]:
+    """Yield the URL of a stand-in for the chat service and the monitor, and the paths that were requested."""
+    paths: list[str] = []
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            paths.append(self.path)
+            self.send_response(204)
+            self.end_headers()
+
+        do_POST = do_GET
+
+    with ThreadingHTTPServer((address, 0), Handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield f"http://{address}:{server.server_port}", paths
+        finally:
+            server.shutdown()
+
+
+@dataclass
+class Reader:
+    """Follows the guide. ``texts`` maps what it says to what stands in for that."""
+
+    lab: Lab
+    user: User
+    authority: pebble.Authority
+    texts: dict[str, str]
+    visits: int = 0
+    _shell: list[str] = field(default_factory=list)
+
+    def visit(self, host: str) -> None:
+        """Require that a machine serves the application by HTTPS, with all visits so far."""
+        trust = ssl.create_default_context(cafile=self.authority.roots)
+        with closing(http.client.HTTPConnection(HOST)) as connection:
+            connection.sock = socket.create_connection((self.lab.address(host), 443), timeout=60)
+            connection.sock = trust.wrap_socket(connection.sock, server_hostname=HOST)
+            connection.request("GET", "/cgi-bin/visit")
+            count = int(connection.getresponse().read())
+        assert count > self.visits
+        self.visits = count
+
+    def _edit(self, name: str, block: str) -> None:
+        path = self.user.home / name
+        content = merge(json.loads(path.read_text()) if path.exists() else {}, yaml.safe_load(block))
+        if "x-flotilla" in content:
+            content["x-flotilla"]["web"]["acme"]["directory_url"] = self.authority.url
+        self.user.write(path, json.dumps(content))
+
+    def _run(self, line: str, **variables: str) -> str:
+        user = replace(self.user, environment={**self.user.environment, **variables})
+        # without a terminal, prompts read the input
+        return user.run("setsid", "--wait", "sh", "-ec", line, stdin=f"{PASSWORD}\n")
+
+    def follow(self, kind: str, block: str) -> None:
+        """Edit the file that a block names, run its commands, or run the job of its workflow."""
+        for said, meant in self.texts.items():
+            block = block.replace(said, meant)
+        if kind == "console":
+            for line in re.findall(r"(?m)^\$ (.*)", block):
+                print(line, self._run("\n".join([*self._shell, line])), sep="\n")
+                self._shell += [line] * line.startswith(("cd ", "export "))
+        elif match := re.match(r"# ~/(\S+)", block):
+            self._edit(match[1], block)
+        else:
+            key = (self.user.home / "ci.key").read_text()
+            (self.user.home / ".ssh").rename(self.user.home / "ssh")  # a job has no ssh key
+            self.user.write(self.user.home / "shop/visit", f"{SOURCES['visit']}# a new commit\n")
+            (step,) = yaml.safe_load(block)
+            assert list(step["env"]) == ["FLEETCTL_ACCESS_KEY"]
+            print(self._run(f"cd shop; {step['run']}", FLEETCTL_ACCESS_KEY=key))
+            (self.user.home / "ssh").rename(self.user.home / ".ssh")
+
+    def flotilla(self, words: str) -> str:
+        return self._run("\n".join([*self._shell, f"flotilla {words}"]))
+
+
+def prepare(lab: Lab, user: User, authority: pebble.Authority) -> None:
+    """Give the reader what the guide takes for granted: ssh to the machines, an application, and the internet."""
+    for name in (".ssh", "shop", "cluster/group_vars"):
+        (user.home / name).mkdir(mode=0o700, parents=True)
+    for name in ("id_ed25519", "known_hosts"):
+        shutil.copy(lab.ssh_config.with_name(name), user.home / ".ssh")
+    for name, text in SOURCES.items():
+        (user.home / "shop" / name).write_text(text)
+    of_etcd = {name: value for name, value in lab.variables.items() if name.startswith("etcd_")}
+    if archive := of_etcd.get("etcd_release_url"):  # its folder may be closed to the user
+        of_etcd["etcd_release_url"] = shutil.copy(archive, user.home)
+    (user.home / "cluster/group_vars/all.json").write_text(json.dumps(of_etcd))
+    user.own(user.home)
+    lab.on_all(
+        "cat >/usr/local/share/ca-certificates/pebble.crt; update-ca-certificates", stdin=authority.trusted.read_text()
+    )
+    authority.lead_to(lab.addresses[0])
+    lab.on_all(f"echo {lab.addresses[0]} {HOST} >>/etc/hosts")
+
+
+def load_images(lab: Lab) -> None:
+    """Stand in for a registry, once the first machine has an engine."""
+    for name, changes in (("postgres:17", images.SERVERS["postgres:17"]), ("localhost/base:1", ("ENV PATH=/usr/bin",))):
+        command = shlex.join(["docker", "import", *(f"--change={one}" for one in changes), "-", name])
+        with images.pack_servers().open("rb") as archive:
+            subprocess.run([*lab.ssh(lab.hosts[0]), command], stdin=archive, check=True, timeout=SECONDS)
+
+
+def test_the_guide_leads_to_an_application_that_survives_its_machine(tmp_path: Path) -> None:
+    with (
+        Lab(tmp_path, "guide", "guide-", packages="installed") as lab,
+        create_user() as user,
+        pebble.authority(lab.gateway, tmp_path) as authority,
+        serve_backups(lab, tmp_path / "backups") as backups,
+        serve_hooks(lab.gateway) as (hooks, requested),
+    ):
+        prepare(lab, user, authority)
+        texts = {f"192.0.2.1{number}": address for number, address in enumerate(lab.addresses, 1)}
+        texts |= {f"node-{number}": host for number, host in enumerate(lab.hosts, 1)}
+        texts |= {"s3:https://storage.example/backups": backups.settings["target"]}
+        texts |= dict.fromkeys(("https://chat.example", "https://monitor.example"), hooks)
+        reader = Reader(lab, user, authority, texts)
+        has_image = False
+        for kind, block in BLOCKS:
+            if "flotilla up" in block and not has_image:
+                load_images(lab)
+                has_image = True
+            reader.follow(kind, block)
+            if "flotilla up" in block and "x-flotilla" in (user.home / "shop/compose.yaml").read_text():
+                wait("a visit", 120, lambda: reader.visit(lab.hosts[0]) is None, pause=1)
+
+        assert {path.split("/")[1] for path in requested} == {"hooks", "ping"}
+        assert json.loads(reader.flotilla("history --format=json"))[-1]["author"] == "ci"
+        assert list((backups.folder / "shop/snapshots").iterdir())
+
+        def inspect() -> dict[str, Any]:
+            return dict(json.loads(reader.flotilla("volume inspect shop_data"))[0])
+
+        wait("the standby", SECONDS, lambda: inspect()["standby"], pause=2)
+        before = inspect()
+        lab.kill(before["machine"])
+        reader.visits = 1  # those of the last minute may be lost, and the first ones must not
+        wait("a visit elsewhere", SECONDS, lambda: reader.visit(before["standby"]) is None, pause=2)
