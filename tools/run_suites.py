@@ -5,8 +5,8 @@
 """Run test suites on a frozen copy of the last commit, in lanes, and record each: ``make gate``, ``make test-all``.
 
 Each suite is a target of the Makefile. Its output goes to tests/output/suites/, and its result to tests/results.csv as
-soon as it ends. All results of the same code are one run: an interrupted run resumes, and a suite that failed is not
-repeated until the code changes or ``--again`` begins a new run.
+soon as it ends. All results of the same code are one run: an interrupted run resumes on its commit, and a suite that
+failed is not repeated until the code changes or ``--again`` begins a new run.
 Exit status: 0 when every suite has passed on this code, 1 when one failed, 2 for bad input, 130 when interrupted.
 """
 
@@ -127,6 +127,14 @@ def digest_code(commit: str) -> str:
     return hashlib.sha256("\0".join(code).encode()).hexdigest()[:8]
 
 
+def choose_commit(code: str, results: Iterable[Result]) -> str:
+    """Return the commit on which the run of this code began, or else the last one, so that a run has one commit."""
+    for begun in {result.commit for result in results if result.code == code}:
+        with contextlib.suppress(subprocess.CalledProcessError):  # the history was rewritten
+            return _git("rev-parse", "--verify", f"{begun}^{{commit}}").strip()
+    return _git("rev-parse", "HEAD").strip()
+
+
 def require_committed() -> None:
     """Raise ValueError if code differs from the last commit: a result would be taken for that of the changed code."""
     listed = _git("status", "--porcelain", "-z", "--no-renames", "--untracked-files=all").split("\0")[:-1]
@@ -201,6 +209,8 @@ class Lanes:
         if os.WIFSIGNALED(status):
             # make exits with 2 when a test fails; a signal came from outside, as when the machine is shut down
             print(f"{suite}: ended by signal {os.WTERMSIG(status)}, and has no result")
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(pid, signal.SIGINT)  # its tests remove their hosts
             raise KeyboardInterrupt
         hosts = sum(map(float, (LOGS / f"{suite}.usage").read_text().split()))
         return Result(
@@ -242,8 +252,8 @@ def run_in_lanes(lanes: Lanes, suites: Sequence[str], alone: Collection[str], wi
 def run(options: argparse.Namespace) -> dict[str, Result]:
     """Run the chosen suites that have no result on this code. Returns the results of this code, by suite."""
     require_committed()
-    commit = _git("rev-parse", "HEAD").strip()
-    code = digest_code(commit)
+    code = digest_code("HEAD")
+    commit = choose_commit(code, () if options.again else read_results().values())
     LOGS.mkdir(parents=True, exist_ok=True)
     with freeze(commit), Lanes(commit, code) as lanes:
         earlier = read_results()

@@ -57,7 +57,7 @@ def proxy(*listen: dict[str, Any], **more: Any) -> Proxy:
         (proxy({**SITE, "accept_proxy": ["::/0"]}), "everybody could claim any address"),
         (proxy({**SITE, "shared_with": ["a b"]}), 'shared_with "a b"'),
         (proxy({"service": "web", "shared_with": ["blog"]}), "shared_with without host"),
-        (proxy({"service": "db", "mode": "tcp", "sticky": True}), "sticky with mode tcp"),
+        (proxy({"service": "db", "mode": "tcp", "sticky_sessions": True}), "sticky_sessions with mode tcp"),
         (proxy({"service": "db", "mode": "tcp", "backend_tls": True}), "backend_tls with mode tcp"),
         (proxy({"redirect": "https://a.example", "send_proxy": True}), "send_proxy with redirect"),
         (proxy(floating={}), "floating is empty"),

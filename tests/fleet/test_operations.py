@@ -26,12 +26,12 @@ from flotilla.common.protection import OperationRequest, Protection
 from flotilla.common.volumes import Marker, Volume, time_text
 from flotilla.fleetd.protection import operations, verify
 from flotilla.fleetd.protection.requests import Requests
-from flotilla.fleetd.volumes.inventory import reconcile
+from flotilla.fleetd.volumes.inventory import list_changed, reconcile
 from flotilla.fleetd.volumes.store import write_records
 from flotilla.fleetd.volumes.users import Users
 
 DB, MIGRATE, WEB = "shop-db@1.service", "shop-migrate.service", "shop-web@1.service"
-BACKUP = {"target": "sftp:b:/b", "password": "word", "times": "*-02-29"}
+BACKUP = {"target": "sftp:b:/b", "password": "word", "schedule": "*-02-29"}
 TOKEN = "0123456789abcdef"
 
 
@@ -168,7 +168,7 @@ def test_backups_and_checks_come_by_themselves_and_are_missed(saved: Shop, monke
     assert [len(saved.list_data_notices(left + more)) for more in (0, 3600)] == [0, 1]
     saved.cluster.failures["a", "check-repository", False] = "a pack is damaged"
     monkeypatch.setattr(operations, "CHECK_SECONDS", 1)
-    write(saved, backup={**BACKUP, "times": "*:*:0/3", "stop": False})
+    write(saved, backup={**BACKUP, "schedule": "*:*:0/3", "stop": False})
     assert "update  (backup)" in saved.ok("up")
     wait("both", SECONDS, lambda: saved.cluster.backups[1:] and saved.list_data_notices(), pause=0.1)
     assert [list_rows(saved)["shop_data"][key] for key in ("last_backup", "error")] == ["", "core-a: a pack is damaged"]
@@ -391,3 +391,15 @@ def test_copies_are_listed_although_one_of_their_name_was_recorded_during_the_in
     monkeypatch.setattr(cluster, "_pretend", answer_with_copy)
     monkeypatch.setattr(cluster.api, "ask", ask_while_it_is_recorded)
     assert [one["copy_of"] for one in json.loads(shop.ok("volume", "ls", "--format=json"))] == ["shop_state"] * 3
+
+
+def test_a_report_from_during_a_move_that_was_cancelled_changes_no_record(saved: Shop) -> None:
+    store, other = saved.cluster.api.volumes, "f" * 32
+    before, after = (saved.cluster.run(store.read_image()) for _ in range(2))
+    (record,) = after.volumes.values()
+    before.volumes[record.key] = replace(record, token=TOKEN, target=other)
+    ahead = replace(record, generation=record.generation + 1)
+    report = Inventory((FoundVolume(record.name, Marker(ahead.generation, record=ahead.identity)),), ())
+    assert reconcile(after, Users(after), other, report, (), 0).gone == [record]
+    result = reconcile(after, Users(after), other, report, list_changed(before, after), 0)
+    assert (result.new, result.gone, result.is_complete) == ([], [], False)

@@ -24,7 +24,7 @@ def curl(*words: object) -> str:
 
 def test_sessions_limits_and_proxy_headers(shop: Application, lab: Lab, tmp_path: Path) -> None:
     listen = [
-        {"host": HOST, "sticky": True, "access_log": True},
+        {"host": HOST, "sticky_sessions": True, "access_log": True},
         {"host": HOST, "path": "/login", "rate_limit": "2/h"},
         {"port": 8081, "accept_proxy": [lab.gateway]},
     ]

@@ -28,7 +28,7 @@ one two:
 meet meet-too:
 \t@touch ../$@; timeout $$(cat ../patience) sh -c 'until test -e ../meet -a -e ../meet-too; do sleep 0.1; done'
 killed:
-\t@kill -KILL $$PPID
+\t@trap 'touch ../cleaned; exit' INT; kill -KILL $$PPID; for _ in $$(seq 900); do sleep 0.1; done
 look:
 \t@echo changed > ../clone/code.py
 \t@echo $$(cat code.py) $${PYTEST_ADDOPTS:-all} >> ../ran
@@ -140,12 +140,15 @@ def test_an_interrupted_run_resumes(held: subprocess.Popen[str], first_commit: s
     assert held.wait(60) == 130
     assert recorded() == [("one", "passed", first_commit)]
     Path("../hold-two").unlink()
+    assert commit() != first_commit
     assert run(*SUITES)[:2] == (0, ["two"])
+    assert recorded() == [(suite, "passed", first_commit) for suite in SUITES]
 
 
 def test_a_suite_that_is_killed_has_no_result(first_commit: str) -> None:
     status, _ran, said = run("one", "killed", "--lanes=1")
     assert (status, "killed: ended by signal 9" in said) == (130, True)
+    wait("the clean-up of what the suite has started", 60, Path("../cleaned").exists)
     assert recorded() == [("one", "passed", first_commit)]
 
 

@@ -13,8 +13,6 @@ from fnmatch import fnmatchcase
 VIEW, DEPLOY, ADMIN = ROLES = ("view", "deploy", "admin")
 #: The pattern of all applications.
 ALL = "*"
-#: Seconds for which a key is valid, unless it is made with another lifetime.
-KEY_SECONDS = 90 * 86400
 #: The results of an entry of the audit log. They are those of the request: a release may fail later.
 ACCEPTED, FAILED, REFUSED = "accepted", "failed", "refused"
 

@@ -25,8 +25,8 @@ LONGEST_TIMEOUT = 7 * 86400
 PORTS_MAX = 1024
 PAGE_MAX = 14_000  # HAProxy sends it from one buffer
 SHARED = "shared"  # as tls: with the certificate of the application that owns the host
-_OF_HTTP = ("path", "redirect", "basic_auth", "maintenance", "access_log", "sticky", "backend_tls")
-_OF_SERVICES = ("sticky", "backend_tls", "send_proxy")
+_OF_HTTP = ("path", "redirect", "basic_auth", "maintenance", "access_log", "sticky_sessions", "backend_tls")
+_OF_SERVICES = ("sticky_sessions", "backend_tls", "send_proxy")
 _VARIABLE = re.compile(r"[A-Za-z_]\w*", re.ASCII)
 _BY_TLS = -1  # in place of a port that was not given
 HOST = re.compile(r"(?=.{1,120}$)[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*")
@@ -75,7 +75,7 @@ class Listen:
     )
     maintenance: str = key("An HTML page that answers all requests, with the status 503.", default="")
     access_log: bool = key("Whether C(flotilla logs) has a line for each request.", default=False)
-    sticky: bool = key("Whether a cookie keeps each client with one replica.", default=False)
+    sticky_sessions: bool = key("Whether a cookie keeps each client with one replica.", default=False)
     rate_limit: str = key(
         "How many requests one client may make at one machine in a second, minute or hour, such as V(10/s), V(600/m)"
         " or V(50/h). Further ones get the status 429. With C(mode) V(tcp) connections are counted.",

@@ -131,9 +131,6 @@ class Volumes:
         """Answer as :meth:`list` does, after all machines, or the query's ``machine``, have said what they have."""
         store, CONNECTION.get().entry.is_change = self._registry.volumes, False
         again = await store.take_inventory([*filter(None, [request.query.get("machine")])], measure=True)
-        # the leader takes inventories too, and what it has recorded meanwhile was left out of this one
-        if early := [machine for machine, failure in again.items() if not failure]:
-            again |= await store.take_inventory(early, measure=True)
         return record_answer(VolumeList(await self._list_statuses(), tuple(filter(None, again.values()))))
 
     async def list_backups(self, request: web.Request) -> web.Response:

@@ -14,6 +14,7 @@ import re
 import secrets
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 from ...common.data_calls import FoundVolume, Inventory
 from ...common.protection import RESTORE
@@ -57,18 +58,38 @@ def list_folders(image: Image, machine: str) -> tuple[str, ...]:
     return tuple(sorted(name for name in names if is_folder(name) and VOLUME_NAME.fullmatch(name) and ".." not in name))
 
 
-def list_changed(before: Image, after: Image) -> set[str]:
-    """Return the volumes and applications whose records have changed, so that a report of meanwhile is out of date."""
+class Change(NamedTuple):
+    """Data of which a machine's report may be out of date.
 
-    def extract(image: Image) -> set[tuple[object, ...]]:
-        volumes = {
-            (v.name, v.machine, v.id, v.generation, v.used, v.token, *v.leftovers) for v in image.volumes.values()
-        }
-        snapshots = {(one.application, one.machine, one.name) for one in image.snapshots.values()}
-        return {*volumes, *snapshots, *((name,) for name in _list_restored(image))}
+    :ivar name: of a volume, or of an application for its standby copy
+    :ivar scope: the id of a machine or of a volume; "" for all data of that name
+    """
 
-    return {str(one[0]) for one in extract(before) ^ extract(after)} | {
-        key[1] for key in before.found.keys() - after.found
+    name: str
+    scope: str = ""
+
+
+def _list_affected(record: Volume) -> set[Change]:
+    """Return the data that a record is about: those with its id, and those of its name on the machines it names."""
+    scopes = (record.id, record.machine, record.target, *record.leftovers)
+    return {Change(record.name, scope) for scope in scopes if scope}
+
+
+def list_changed(before: Image, after: Image) -> set[Change]:
+    """Return the data whose records differ between two images."""
+
+    def index(image: Image) -> dict[tuple[object, ...], Volume]:
+        return {(*v.key, v.id, v.generation, v.used, v.token, *v.leftovers): v for v in image.volumes.values()}
+
+    def list_snapshots(image: Image) -> set[tuple[str, str, str]]:
+        return {(one.application, one.machine, one.name) for one in image.snapshots.values()}
+
+    old, new = index(before), index(after)
+    return {
+        *(change for key in old.keys() ^ new.keys() for change in _list_affected(old.get(key) or new[key])),
+        *(Change(name, machine) for machine, name in before.found.keys() - after.found),
+        *(Change(application) for application, *_rest in list_snapshots(before) ^ list_snapshots(after)),
+        *map(Change, _list_restored(before) ^ _list_restored(after)),
     }
 
 
@@ -98,14 +119,19 @@ def _correct_record(record: Volume, found: FoundVolume | None) -> Volume:
 
 
 class _Reconciler:
-    def __init__(self, image: Image, users: Users, machine: str, changed: Collection[str], now: float) -> None:
+    def __init__(self, image: Image, users: Users, machine: str, changed: Collection[Change], now: float) -> None:
         self._image, self._users, self._machine, self._changed, self._now = image, users, machine, changed, now
         moving = (one.name for one in image.volumes.values() if one.token or machine in one.leftovers)
-        self._busy = {*changed, *moving, *_list_restored(image)}
+        self._busy = {*changed, *map(Change, (*moving, *_list_restored(image)))}
         self.result = Corrections()
 
+    def _is_busy(self, name: str, found: FoundVolume | None) -> bool:
+        """Return whether this machine's data of a name have to be left for a later inventory."""
+        noted = found.marker.record if found and found.marker else None
+        return any(Change(name, scope) in self._busy for scope in ("", self._machine, noted.id if noted else ""))
+
     def check_record(self, record: Volume, found: FoundVolume | None) -> None:
-        if not record.used or record.name in self._busy:
+        if not record.used or self._is_busy(record.name, found):
             return
         new = _correct_record(record, found)
         if new.loss and new.loss_time < self._now - LOSS_SECONDS:
@@ -152,7 +178,7 @@ class _Reconciler:
     def check_unrecorded(self, found: FoundVolume) -> None:
         noted = found.marker.record if found.marker and found.marker.complete else None
         known = self._image.found.get((self._machine, found.name))
-        if found.name in self._busy:
+        if self._is_busy(found.name, found):
             self.result.found += [known] if known else []
             self.result.is_complete &= noted is None
         elif not (noted and noted.id and noted.name == found.name and self._claim(noted, found.size)):
@@ -164,7 +190,9 @@ class _Reconciler:
     def check_snapshots(self, snapshots: Collection[StoredSnapshot]) -> None:
         """A snapshot that the cluster has forgotten is listed again. Only a person starts from it."""
         records = {one.application: one for one in self._image.snapshots.values() if one.machine == self._machine}
-        for application in {*records, *(one.application for one in snapshots)}.difference(self._changed):
+        for application in {*records, *(one.application for one in snapshots)}:
+            if Change(application) in self._changed:
+                continue
             record = records.get(application)
             having = {one.name: one for one in snapshots if one.application == application}
             newest = replace(having[max(having)], machine=self._machine, obstacle=UNCHECKED) if having else None
@@ -177,7 +205,7 @@ class _Reconciler:
 
 
 def reconcile(
-    image: Image, users: Users, machine: str, inventory: Inventory, changed: Collection[str], now: float
+    image: Image, users: Users, machine: str, inventory: Inventory, changed: Collection[Change], now: float
 ) -> Corrections:
     """Return how the records have to change for what a machine has. No data are ever removed for it.
 

@@ -195,7 +195,8 @@ class VolumeStore:
             if found.new or found.gone:
                 own = {one.name for one in (*found.new, *found.gone)}
                 users, earlier = Users(newer := await self.read_image()), image
-                image, changed = newer, changed | (inventory.list_changed(earlier, newer) - own)
+                image = newer
+                changed |= {one for one in inventory.list_changed(earlier, newer) if one.name not in own}
         return again
 
     async def _correct(self, image: Image, machine: str, found: inventory.Corrections) -> bool:

@@ -312,20 +312,20 @@ RULES: Mapping[type, Mapping[str, Rule]] = {
     Proxy: {**_allow("listen acme metadata trusted_proxies secret_files"), "name": _judge_name},
     Listen: {
         **_allow(
-            "target host path strip_path redirect timeout allow basic_auth maintenance access_log sticky rate_limit"
-            " backend_tls send_proxy shared_with tls count address mode"
+            "target host path strip_path redirect timeout allow basic_auth maintenance access_log rate_limit"
+            " sticky_sessions backend_tls send_proxy shared_with tls count address mode"
         ),
         "service": _judge_service,
         "port": _judge_entry,
     },
     Acme: {**_allow("email"), "directory_url": lambda url, _context: [f"acme.directory_url={url}"]},
     BackupSettings: {
-        **_allow("password times keep stop"),
+        **_allow("password schedule keep stop"),
         "target": lambda target, _context: [name_target(target)],
         "environment": _judge_restic,
     },
     # its clone has no more than the application itself
-    VerifySettings: _allow("times check allow"),
+    VerifySettings: _allow("schedule check allow"),
 }
 #: What users call the keys of these sections, before the key's name.
 _PATHS = {Acme: "acme.", BackupSettings: "backup.", Constraints: "constraints."}

@@ -44,7 +44,7 @@ def _options(entry: Listen) -> RouteOptions:
         dict(entry.basic_auth),
         entry.maintenance,
         entry.access_log,
-        sticky=entry.sticky,
+        sticky=entry.sticky_sessions,
         rate_limit=entry.rate_limit,
         backend_tls=entry.backend_tls,
         send_proxy=entry.send_proxy,

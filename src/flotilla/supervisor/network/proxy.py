@@ -180,7 +180,7 @@ class Proxy:
                     return f"cannot listen at port {port} ({error}): {_FREE_IT}"
             self._free.add((route.address, route.ports))
         if route.options.sticky and not _read_cookie_secret():
-            return "cannot read the cluster's key for files, which sticky needs: run site.yml"
+            return "cannot read the cluster's key for files, which sticky_sessions needs: run site.yml"
         return self._refused.get((application, route), "")
 
     def select(self, view: View) -> tuple[list[Served], dict[str, list[str]]]:

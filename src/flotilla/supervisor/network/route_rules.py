@@ -43,7 +43,7 @@ def limit_rate(route: Route) -> Iterator[str]:
 
 
 def keep_sessions(application: str, route: Route, secret: str) -> Iterator[str]:
-    """Yield the rules of ``sticky``.
+    """Yield the rules of ``sticky_sessions``.
 
     The cookie is a hash of a replica's address and a secret, so all machines and all routes of a service agree on it.
     """
