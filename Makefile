@@ -121,10 +121,10 @@ test-pythons: venv ## ansible-test sanity and units on every Python here
 	@$(BIN)/python tools/run_ansible_test.py --every-python units -- tests/unit/plugins/modules/ tests/unit/plugins/module_utils/
 
 .PHONY: test-faults test-faults-quick
-test-faults-quick: venv base ## some faults on three local hosts, about three minutes (part of make test)
+test-faults-quick: venv base ## some faults on three local hosts (part of make test)
 	$(BIN)/pytest tests/faults -m quick --durations=0
 
-test-faults: venv base ## every fault on three local hosts, and broken variants that must be found: about an hour
+test-faults: venv base ## every fault on three local hosts, and broken variants that must be found
 	$(BIN)/pytest tests/faults -v --durations=0
 
 .PHONY: test-faults-old-etcd
@@ -132,7 +132,7 @@ test-faults-old-etcd: venv base ## the faults that only Debian 12's etcd 3.4 has
 	HOSTS_ETCD=distribution FAULTS_CLUSTER=old-etcd $(BIN)/pytest tests/faults -v -k 'lease_etcd_forgot or causes_no_election'
 
 .PHONY: soak
-soak: venv base ## thousands of changes and crashes of units, then 29 years without a hand: about twelve minutes (SOAK_MINUTES=5)
+soak: venv base ## thousands of changes and crashes of units, then 29 years without a hand (SOAK_MINUTES=5)
 	FAULTS_CLUSTER=$${FAULTS_CLUSTER:-soak} $(BIN)/pytest tests/soak -rP
 
 .PHONY: chaos
@@ -142,20 +142,20 @@ chaos: venv base ## random faults on local hosts (HOSTS=3, CHAOS_SECONDS=60, CHA
 	$(BIN)/pytest tests/healing/test_chaos.py -v -rP
 
 .PHONY: test-firstboot test-cloud test-vagrant test-vagrant-libvirt
-test-vagrant: venv apt-lists ## vagrant up with LXC and a box made here, three machines listed: about three minutes
+test-vagrant: venv apt-lists ## vagrant up with LXC and a box made here, three machines listed
 	$(BIN)/pytest -rP tests/vagrant -k lxc
 
-test-vagrant-libvirt: venv apt-lists ## the same with libvirt, its machines emulated in software: five to thirty minutes
+test-vagrant-libvirt: venv apt-lists ## the same with libvirt, its machines emulated in software
 	$(BIN)/pytest -rP tests/vagrant -k libvirt
 
-test-cloud: venv apt-lists base ## documents on running hosts, judged by Ignition, cloud-init and CoreOS's agent: about four minutes
+test-cloud: venv apt-lists base ## documents on running hosts, judged by Ignition, cloud-init and CoreOS's agent
 	$(BIN)/pytest tests/cloud
 
 .PHONY: test-netboot
-test-netboot: venv apt-lists ## a bare virtual machine installs itself from the network and joins: ten to forty minutes
+test-netboot: venv apt-lists ## a bare virtual machine installs itself from the network and joins
 	$(BIN)/pytest -rP tests/netboot
 
-test-firstboot: venv base pinned-etcd ## three hosts that get user-data and nothing else become a cluster, about two minutes
+test-firstboot: venv base pinned-etcd ## three hosts that get user-data and nothing else become a cluster
 	$(BIN)/molecule test --scenario-name firstboot
 
 .PHONY: test-immutable test-immutable-road test-ignition test-bundle
@@ -165,7 +165,7 @@ test-immutable: venv apt-lists base bundle ## hosts like Flatcar: applications, 
 test-immutable-road: venv apt-lists base bundle ## the stage molecule, with examples/gallery, on hosts like Flatcar
 	$(BIN)/molecule test --scenario-name immutable
 
-test-ignition: venv base bundle ## three hosts like Flatcar that get an Ignition document and nothing else become a cluster: about two minutes
+test-ignition: venv base bundle ## three hosts like Flatcar that get an Ignition document and nothing else become a cluster
 	$(BIN)/molecule test --scenario-name ignition
 
 test-bundle: venv apt-lists bundle ## the bundle is reproducible, and its programs run with nothing but glibc, arm64 under emulation
@@ -176,7 +176,7 @@ bench-bundle: venv base bundle ## site.yml with the bundle, beside packages from
 	@$(BIN)/python tests/bench/bench_bundle.py
 
 .PHONY: test-services
-test-services: venv base pinned-etcd ## every example of a service deployed, updated, hurt and removed, on three hosts: about half an hour
+test-services: venv base pinned-etcd ## every example of a service deployed, updated, hurt and removed, on three hosts
 	$(BIN)/molecule test --scenario-name services
 
 .PHONY: test-compose
@@ -192,15 +192,15 @@ test-upgrade: venv apt-lists base ## from the last release to this commit: site.
 	$(BIN)/pytest -v tests/upgrade
 
 .PHONY: test-network
-test-network: venv apt-lists base ## names, isolation, routes, NAT and faults of the network, with docker and podman: about 40 minutes
+test-network: venv apt-lists base ## names, isolation, routes, NAT and faults of the network, with docker and podman
 	$(BIN)/pytest -v tests/network
 
 .PHONY: test-volumes
-test-volumes: venv base ## volumes that move, are lost, copied and taken over; standby copies; Patroni (POWER_CUTS=2): about 50 minutes
+test-volumes: venv base ## volumes that move, are lost, copied and taken over; standby copies; Patroni (POWER_CUTS=2)
 	$(BIN)/pytest -v -rP tests/volumes
 
 .PHONY: test-healing
-test-healing: venv apt-lists base ## sick machines, replicas that fail, routes' keys, requests in deployments, DNS challenges and floating addresses: about forty minutes
+test-healing: venv apt-lists base ## sick machines, replicas that fail, routes' keys, requests in deployments, DNS challenges and floating addresses
 	$(BIN)/pytest -v -rP tests/healing
 
 .PHONY: bench-healing
@@ -208,7 +208,7 @@ bench-healing: venv base ## idle processor time beside 051072ef, Swarm with a si
 	@$(BIN)/python tests/bench/bench_healing.py
 
 .PHONY: bench-volumes
-bench-volumes: venv base ## PostgreSQL with 1 GB under writes: what a standby costs, moves, clones and failovers: about forty minutes
+bench-volumes: venv base ## PostgreSQL with 1 GB under writes: what a standby costs, moves, clones and failovers
 	$(BIN)/pytest -s tests/bench/bench_volumes.py
 
 # Both take packages from Debian's testing suite, which moves.
@@ -220,7 +220,7 @@ test-engine-update: venv apt-lists base ## docker goes from 20.10 to 28 under an
 	$(BIN)/pytest tests/engine_update
 
 .PHONY: test-quadlets
-test-quadlets: venv apt-lists base ## what podman's generator makes of Quadlets, and a folder of them on three hosts: about five minutes
+test-quadlets: venv apt-lists base ## what podman's generator makes of Quadlets, and a folder of them on three hosts
 	$(BIN)/pytest -rP tests/quadlets
 
 .PHONY: test-guide
@@ -232,7 +232,7 @@ test-access: venv apt-lists base ## a deployer with a key who tries to get root 
 	$(BIN)/pytest -v tests/access
 
 .PHONY: test-git
-test-git: venv apt-lists base ## a repository that three machines deploy, with a broken version and a lost machine: about six minutes
+test-git: venv apt-lists base ## a repository that three machines deploy, with a broken version and a lost machine
 	$(BIN)/pytest -v -rP tests/git
 
 .PHONY: test-project test-project-drivers
@@ -243,15 +243,15 @@ test-project-drivers: venv apt-lists base ## that scenario with Molecule's drive
 	$(BIN)/pytest -v tests/project -k container_driver
 
 .PHONY: test-laptop
-test-laptop: venv base ## exec, top, journal and drain from outside, by ssh, and a machine that dies: about three minutes
+test-laptop: venv base ## exec, top, journal and drain from outside, by ssh, and a machine that dies
 	$(BIN)/pytest -v tests/laptop
 
 .PHONY: test-team
-test-team: venv base ## secrets in git, and jobs of ansible-runner on a read-only clone: some minutes
+test-team: venv base ## secrets in git, and jobs of ansible-runner on a read-only clone
 	$(BIN)/pytest -v tests/team
 
 .PHONY: test-monitoring
-test-monitoring: venv apt-lists base ## Prometheus on three hosts, and an alert for each fault that is made: about eight minutes
+test-monitoring: venv apt-lists base ## Prometheus on three hosts, and an alert for each fault that is made
 	$(BIN)/pytest -v tests/monitoring
 
 .PHONY: test-backup
@@ -259,22 +259,22 @@ test-backup: venv apt-lists base ## backups, restores, clones and verifications 
 	$(BIN)/pytest -v -rP tests/backup
 
 .PHONY: test-old-units
-test-old-units: venv base ## 58 units of CoreOS's days, without and with what the role provides for them: about eight minutes
+test-old-units: venv base ## 58 units of CoreOS's days, without and with what the role provides for them
 	$(BIN)/pytest -rP tests/oldunits
 
 .PHONY: test-docker
-test-docker: venv base pinned-etcd ## role docker with all it can, the firewall, images, a registry, podman, on four local hosts: some minutes
+test-docker: venv base pinned-etcd ## role docker with all it can, the firewall, images, a registry, podman, on four local hosts
 	$(BIN)/molecule test --scenario-name docker
 	$(BIN)/pytest tests/engine
 
 .PHONY: test-releases test-trixie
-test-releases: venv base ## the stage releases with the newest ansible-core as well: about three minutes
+test-releases: venv base ## the stage releases with the newest ansible-core as well
 	$(BIN)/pytest tests/releases -v
 
 test-trixie: export HOSTS_SUITE = trixie
 # Molecule keeps a scenario's state there, and the same scenarios may run on Debian 12 meanwhile.
 test-trixie: export ANSIBLE_HOME = $(HOME)/.ansible/trixie
-test-trixie: venv base pinned-etcd bundle ## all Molecule scenarios on hosts with Debian 13: about an hour
+test-trixie: venv base pinned-etcd bundle ## all Molecule scenarios on hosts with Debian 13
 	$(BIN)/molecule test --all
 
 .PHONY: test-in-use
@@ -338,13 +338,13 @@ bench-network: venv ## what the network costs: site.yml, memory, starts, through
 bench-ports: venv ## requests a second at a published port, beside docker's own and beside c9fdd6ba
 	@$(BIN)/python tests/bench/bench_ports.py
 
-bench-quadlets: venv ## 100 Quadlets until they are active, beside 100 services with docker: about six minutes
+bench-quadlets: venv ## 100 Quadlets until they are active, beside 100 services with docker
 	@$(BIN)/python tests/bench/bench_quadlets.py
 
 bench-power: venv ## from power-on to all units active, beside one machine with plain systemd (UNITS=30)
 	@$(BIN)/python tests/bench/bench_power.py
 
-bench-services: venv ## what users notice of an update and of a changed password: about five minutes
+bench-services: venv ## what users notice of an update and of a changed password
 	@$(BIN)/python tests/bench/bench_services.py
 
 bench-etcd: venv ## keys put by a play, writes the role's etcd takes beside one by hand, and the last day two

@@ -44,7 +44,7 @@ PROGRAMS = {
     "conntrack": ("conntrack",),
     "git": ("git", "git-remote-http"),
     "haproxy": ("haproxy",),
-    "iproute2": ("ip", "ss"),
+    "iproute2": ("bridge", "ip", "ss"),
     "keepalived": ("keepalived",),
     "lego": ("lego",),
     "nftables": ("nft",),

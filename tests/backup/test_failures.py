@@ -131,7 +131,9 @@ def test_the_next_leader_starts_what_a_backup_has_stopped(shop: Shop, lab: Lab, 
 
 
 def test_backups_and_verifications_come_at_their_times(shop: Shop, server: Server) -> None:
-    shop.describe(NOTES, backup={**server.settings, "schedule": "minutely", "stop": False}, verify={"schedule": "minutely"})
+    shop.describe(
+        NOTES, backup={**server.settings, "schedule": "minutely", "stop": False}, verify={"schedule": "minutely"}
+    )
     shop.up()
     wait("a verified backup", 300, lambda: shop.volumes()["shop_data"]["backup_verified"], pause=10)
     deploy(shop, server)

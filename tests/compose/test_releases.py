@@ -154,17 +154,21 @@ def test_a_container_changes_the_files_of_a_writable_folder_and_reads_a_large_on
 
 def test_a_service_in_the_network_of_another_follows_its_updates_and_crashes(lab: Lab, project: Project) -> None:
     def services(version: int) -> dict[str, Any]:
-        page = f"wget -q -O /www/index.html http://db:80/ && exec {HTTPD}"
+        page = f"wget -q -O /www/index.html http://db:80/ && sleep 3 && exec {HTTPD}"
+        check = {"test": "wget -q -O /dev/null http://127.0.0.1/", "interval": "1s", "start_period": "60s"}
+        web = {**QUICK, "command": ["sh", "-c", page], "healthcheck": check}
         return {
             "db": {**QUICK, "command": ["sh", "-c", f"echo rows >/www/index.html; exec {HTTPD}"]},
             "vpn": {**QUICK, "command": f"sleep 100{version}", "ports": [f"{PORT}:80"]},
-            "web": {**QUICK, "command": ["sh", "-c", page], "network_mode": "service:vpn", "depends_on": ["db"]},
+            "web": {**web, "network_mode": "service:vpn", "depends_on": ["db"]},
         }
 
     project.up(**services(1))
     project.serves("rows")
     project.up("--wait", "--monitor=5", **services(2))
     project.serves("rows")
+    project.up("--monitor=0", **services(3))
+    assert lab.get(PORT).strip() == "rows"
     for verbs in (["restart"], ["stop", "start"]):
         for verb in verbs:
             project.flotilla(verb, "vpn")

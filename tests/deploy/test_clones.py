@@ -114,7 +114,11 @@ def test_its_host_keeps_the_guards_and_takes_nothing_of_the_source(files: Files)
         ("pr.example", "preview-web", "", ()),
         ("pr.example", "preview-web", "/admin", ("192.0.2.0/24",)),
     ]
-    assert (proxy.listen[0].sticky_sessions, proxy.listen[0].rate_limit, proxy.listen[0].shared_with) == (True, "5/s", ())
+    assert (proxy.listen[0].sticky_sessions, proxy.listen[0].rate_limit, proxy.listen[0].shared_with) == (
+        True,
+        "5/s",
+        (),
+    )
     assert proxy.floating is None
     with pytest.raises(PlanError, match="which service"):
         isolate(files, {"ports": ["127.0.0.1:80:80"]}, host="pr.example")

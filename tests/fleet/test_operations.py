@@ -403,3 +403,14 @@ def test_a_report_from_during_a_move_that_was_cancelled_changes_no_record(saved:
     assert reconcile(after, Users(after), other, report, (), 0).gone == [record]
     result = reconcile(after, Users(after), other, report, list_changed(before, after), 0)
     assert (result.new, result.gone, result.is_complete) == ([], [], False)
+
+
+def test_a_volume_whose_service_becomes_global_is_still_backed_up_and_does_not_move(saved: Shop) -> None:
+    file = json.loads((saved.folder / "compose.yaml").read_text())
+    file["services"]["db"]["deploy"] = {"mode": "global"}
+    (saved.folder / "compose.yaml").write_text(json.dumps(file))
+    saved.ok("up")
+    image = saved.cluster.run(saved.cluster.api.volumes.read_image())
+    (record,) = image.volumes.values()
+    assert record in Users(image).list_data("shop")
+    assert "runs on every machine" in saved.refused("volume", "move", "shop_data", "core-b")

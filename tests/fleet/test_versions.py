@@ -64,7 +64,7 @@ def test_a_cluster_refuses_a_key_of_a_later_client(shop: Shop) -> None:
 
 
 def test_clients_write_nothing_to_a_cluster_that_would_not_refuse(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The API answers as that of 4.0.0 did before it had a protocol, and as upstream's."""
+    """The API answers without a protocol number, as upstream's does."""
     methods: list[str] = []
     dropped = [protocol.HEADER]
     write_headers: Callable[[web.StreamResponse], Any] = web.StreamResponse._write_headers

@@ -33,6 +33,7 @@ print(yaml.CSafeLoader.__name__, ssl.get_default_verify_paths().openssl_capath)
 """
 #: What each program is asked, and a part of its answer.
 ANSWERS = {
+    "bin/bridge -V": "bridge utility",
     "bin/btrfs version": "btrfs-progs v6",
     "bin/busybox echo works": "works",
     "bin/conntrack --version": "conntrack v1",

@@ -4,7 +4,7 @@
 
 """A standby is shown only while a failover would work, and machines are the truth about data.
 
-These are the cases P1 to P7 of the review of 4.0.0, on three hosts of which the third has podman.
+They run on three hosts, of which the third has podman.
 """
 
 from __future__ import annotations

@@ -169,8 +169,12 @@ def _not_negative(key: str, value: float) -> float:
     return value
 
 
+#: The words that switch a setting on.
+TRUE = ("true", "1", "t", "yes", "on")
+
+
 def _boolean(key: str, text: str) -> bool:
-    if text.lower() in ("true", "1", "t", "yes", "on"):
+    if text.lower() in TRUE:
         return True
     if text.lower() in ("false", "0", "f", "no", "off", ""):
         return False

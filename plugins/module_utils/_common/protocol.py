@@ -61,8 +61,8 @@ class Version(NamedTuple):
 
 
 OURS = Version(RELEASE, PROTOCOL)
-#: That of a machine that was set up before machines had ``VERSION_FILE``.
-UNNUMBERED = Version("4.0.0 or earlier")
+#: That of a machine that has fleet, and no ``VERSION_FILE``.
+UNNUMBERED = Version("")
 
 
 def read_server(header: str, server: str) -> Version:

@@ -12,7 +12,7 @@ import typing as t
 #: Versions by the ID in os-release, as docs/support.md tells of them. requirements.py checks what a host really has.
 ACCEPTED = {"debian": ["12", "13"], "ubuntu": ["24.04", "26.04"]}
 FLATCAR, FEDORA_COREOS = "flatcar", "fedora-coreos"
-#: Systems that update themselves, and are accepted from this major version on. docs/immutable.md has the reasons.
+#: Systems that update themselves, and are accepted from this major version on.
 SELF_UPDATING = {FLATCAR: 4081, FEDORA_COREOS: 41}
 
 #: Roles ask for packages by the names of Debian 12. Here is what stands for them elsewhere, by a pattern of ID and

@@ -339,7 +339,7 @@ def _configuration(
 def _parts(settings: Fleet, machine_id: str) -> dict[str, str]:
     """The user of each part of fleetd."""
     users = {"machine": machine_role(machine_id), "api": "fleet-api"}
-    is_disabled = str(settings.extra_settings.get("disable_engine")).lower() == "true"
+    is_disabled = str(settings.extra_settings.get("disable_engine")).lower() in config.TRUE
     return users if is_disabled else {**users, "engine": "fleet-engine"}
 
 

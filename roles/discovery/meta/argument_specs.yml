@@ -16,7 +16,7 @@ argument_specs:
           - v3
         default: v2
       discovery_address:
-        description: IP address at which members reach the service.
+        description: IP address at which members reach the service. The default is bootstrap_address.
         type: str
       discovery_port:
         description: Port of the service.

@@ -157,8 +157,8 @@ argument_specs:
         default: false
       etcd_extra_flags:
         description: >-
-          Further command-line options, as a map from name (without dashes) to value, for example {max-request-bytes: 3145728}
-          One that the version does not know is refused before any host is changed.'
+          Further command-line options, as a map from name (without dashes) to value, for example {max-request-bytes: 3145728}.
+          One that the version does not know is refused before any host is changed.
         type: dict
         default: {}
       etcd_username:

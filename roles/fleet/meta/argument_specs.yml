@@ -70,7 +70,7 @@ argument_specs:
         default: ''
         no_log: true
       fleet_extra_settings:
-        description: Further settings of fleet.conf, key to value.
+        description: Further settings of fleet.conf, key to value, such as verbosity or disable_engine.
         type: dict
         default: {}
       fleet_coreos_compat:

@@ -78,7 +78,7 @@ argument_specs:
         type: str
         default: ""
       netboot_address:
-        description: This server's own address there.
+        description: This server's own address there. The default is bootstrap_address.
         type: str
       netboot_dhcp:
         description: >-

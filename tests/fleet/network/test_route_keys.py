@@ -310,7 +310,9 @@ def test_engine_io_keeps_its_sessions_across_machines(tmp_path: Path, monkeypatc
     environment = {**os.environ, "PYTHONPATH": str(library), "NO_PROXY": "*", "no_proxy": "*"}
     front, first, second, *replicas = (free_port() for _port in range(5))
     servers = [("web", port) for port in replicas]
-    early, late = (Machine(tmp_path, {"chat": {"listen": [{"port": one, "sticky_sessions": True}]}}) for one in (first, second))
+    early, late = (
+        Machine(tmp_path, {"chat": {"listen": [{"port": one, "sticky_sessions": True}]}}) for one in (first, second)
+    )
     balancer = f"""upstream machines {{ server 127.0.0.1:{first}; server 127.0.0.1:{second}; }}
         server {{ listen 127.0.0.1:{front}; location / {{ proxy_pass http://machines; }} }}"""
     with contextlib.ExitStack() as stack:

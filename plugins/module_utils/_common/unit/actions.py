@@ -105,16 +105,26 @@ def _template_content(
     raise ValueError(f"unit {name} does not exist; give its content")
 
 
+def _is_restarted_by(action: Action, others: t.Iterable[Action]) -> bool:
+    """Return whether a unit stops with one of these units that changes, as it is ``PartOf`` that."""
+    owners = {name for one in action.options if one.name == "PartOf" for name in one.value.split()}
+    return bool(owners) and any(other.name in owners and other.kind != "none" for other in others)
+
+
 def steps(actions: t.Iterable[Action]) -> list[list[Action]]:
     """The actions in their order, parted where one has to wait: each step has to hold before the next begins.
 
     Units that go and others wait for one another, so that what takes the place of a unit can be up before that goes, or
-    begin when it is gone. What is not there already parts nothing, and neither does a unit that stays as it is.
+    begin when it is gone. What is not there already parts nothing, and neither does a unit that stays as it is,
+    unless another one's change restarts it.
     """
     parts: list[list[Action]] = [[]]
     goes: bool | None = None
     for action in actions:
-        waits = action.kind != "none" and not action.after.isdisjoint(other.name for other in parts[-1])
+        if action.kind == "none":
+            waits = _is_restarted_by(action, parts[-1])
+        else:
+            waits = not action.after.isdisjoint(other.name for other in parts[-1])
         if action.state != "absent" or action.kind == "deleted":
             waits = waits or (goes is not None and goes != (action.state == "absent"))
             goes = action.state == "absent"

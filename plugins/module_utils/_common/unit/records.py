@@ -23,6 +23,7 @@ HAS_RUN = "has run to completion"
 KEPT = "stays on machine "
 """Beginning of the reason for a replica that should leave its machine, and has data there that have not moved."""
 MOVING = "waits until its volumes have moved"
+"""Beginning of the reason for a unit that is stopped for the last copy of its volumes."""
 
 
 def lacks_place(machine: str, reason: str) -> bool:
@@ -31,7 +32,6 @@ def lacks_place(machine: str, reason: str) -> bool:
     return reason.startswith(("sticks ", KEPT)) or (bool(reason) and not machine and not waits)
 
 
-"""Beginning of the reason for a unit that is stopped for the last copy of its volumes."""
 CANNOT = "cannot "
 """How the reason begins that fleet gives for content which it will not bring to a machine."""
 BUILT = "built-image."

@@ -143,7 +143,7 @@ class Statuses:
     def describe(self, volume: Volume) -> VolumeStatus:
         """Return what is shown of a volume, with or without a record."""
         users, is_recorded = self._users, volume.key in self._image.volumes
-        units = users.of([volume]) if is_recorded else users.list_global_users(volume)
+        units = users.list_all_users(volume)
         status = replace(self._begin(volume, RECORDED if is_recorded else GLOBAL if units else UNMANAGED), units=units)
         if volume.copy_of and not units:
             return status

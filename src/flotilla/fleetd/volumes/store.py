@@ -369,7 +369,7 @@ class VolumeStore:
     async def _remove_data(self, image: Image, volume: Volume) -> bool:
         """Remove a volume from its machine, and return whether its data had been lost before."""
         name, host, users = volume.name, image.host_name(volume.machine), Users(image)
-        units, was_lost = users.of([volume]) or users.list_global_users(volume), volume.missing
+        units, was_lost = users.list_all_users(volume), volume.missing
         if units or any(one.source == volume.machine and name in one.generations for one in image.snapshots.values()):
             report = await self._ask(volume.machine, MachineRequest.of(RunVolumeTasks((VolumeTask(INSPECT, name),))))
             if report.failure:

@@ -7,7 +7,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
@@ -78,22 +78,25 @@ class Users:
         return tuple(sorted({name for one in volumes for name in self._of_volume.get(one.key, ())}))
 
     def list_global_users(self, volume: Volume) -> tuple[str, ...]:
-        """Return the names of the global units that write to data without a record, on its machine."""
+        """Return the names of the global units that write to a volume or folder, on its machine."""
         units = (self.units.get(name) for machine, name in self._image.assigns if machine == volume.machine)
         return tuple(sorted(one.name for one in units if one and one.is_global and one.writes(volume.name)))
+
+    def list_all_users(self, volume: Volume) -> tuple[str, ...]:
+        """Return the names of the units that use a volume. One whose service has become global keeps its record."""
+        return self.of([volume]) or self.list_global_users(volume)
 
     def list_data(self, application: str) -> list[Volume]:
         """Return all that an application's backups have: what its services write to, and its own that they read."""
 
-        def is_saved(volume: Volume, names: Iterable[str]) -> bool:
-            units = [self.units[name] for name in names if self.units[name].application == application]
-            return any(volume.application == application or one.writes(volume.name) for one in units)
+        def is_saved(volume: Volume) -> bool:
+            units = (self.units[name] for name in self.list_all_users(volume))
+            own = [one for one in units if one.application == application]
+            return any(volume.application == application or one.writes(volume.name) for one in own)
 
         image = self._image
-        found = [one for one in image.volumes.values() if is_saved(one, self.of([one]))]
-        others = (one for key, one in image.found.items() if key not in image.volumes and not image.is_gone(key[0]))
-        found += [one for one in others if is_saved(one, self.list_global_users(one))]
-        return sorted(found, key=lambda one: one.key)
+        others = {key: one for key, one in image.found.items() if not image.is_gone(key[0])}
+        return sorted(filter(is_saved, (others | image.volumes).values()), key=lambda one: one.key)
 
     def old_copies(self) -> list[Volume]:
         """Return the copies that moves have left, and that nobody has put to use, the oldest first."""
@@ -178,6 +181,8 @@ class Users:
                 yield f"{one.name} is moving to {image.host_name(one.target)} already: wait for that"
             if one.machine in one.leftovers and not origin:
                 yield f"the last move of {one.name} is being cleaned up: try again in a moment"
+            if writers := self.list_global_users(one):
+                yield f"{writers[0]} runs on every machine, and writes to {one.name}: copy it with 'flotilla volume cp'"
         yield from self._obstacles_of_units(names, origin)
 
     def _obstacles_of_units(self, names: Collection[str], origin: str) -> Iterator[str]:

@@ -150,6 +150,14 @@ def test_what_comes_after_others_is_a_step_of_its_own_unless_it_stays_as_it_is()
     assert len(steps(plan_units(wanted, there))) == 1
 
 
+@pytest.mark.parametrize(("content", "count"), [(ONE, 1), (TWO, 2)])
+def test_a_unit_that_restarts_with_another_is_awaited_after_that(content, count):
+    part = (UnitOption("Unit", "PartOf", "a.service"), *ONE)
+    wanted = [WantedUnit("a.service", "launched", content), WantedUnit("b.service", "launched", part)]
+    there = {"a.service": stored(), "b.service": stored(options=part, name="b.service")}
+    assert len(steps(plan_units(wanted, there))) == count
+
+
 def everywhere(extra: str, *states: UnitState, ids: str = "12") -> Observation:
     options = tuple(parse_unit("[Service]\nExecStart=/bin/one\n[X-Fleet]\nGlobal=true\n" + extra))
     found = [UnitState(s.name, s.machine_id, unit_hash(options), s.load, s.active, s.sub) for s in states]

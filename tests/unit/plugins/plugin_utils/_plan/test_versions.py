@@ -33,7 +33,7 @@ def plan_job(texts: t.Mapping[str, str], state: str = "present", **variables: t.
 @pytest.mark.parametrize(
     ("more", "words"),
     [
-        ({}, ("4.0.0 or earlier", "reset.yml")),
+        ({}, ("an unknown version", "reset.yml")),
         ({"fleet_version": f"99.0.0/{PROTOCOL + 1}\n"}, ("99.0.0", "install that version")),
         ({"fleet_version": f"99.0.0/{PROTOCOL}\n"}, ("99.0.0", "install that version")),
     ],
@@ -53,7 +53,7 @@ def test_what_a_play_has_set_up_or_begun_is_accepted():
 
 def test_a_git_job_is_not_set_up_on_another_protocol_but_can_be_removed():
     (problem,) = plan_job(SET_UP)
-    assert all(word in problem for word in ("4.0.0 or earlier", str(OURS)))
+    assert all(word in problem for word in ("an unknown version", str(OURS)))
     assert plan_job(SET_UP, "absent") == []
 
 
