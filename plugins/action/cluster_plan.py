@@ -116,7 +116,7 @@ class ActionModule(ActionBase):
         """Beside the authorities: how fleetctl reaches the cluster from here."""
         connection: t.Any = self._connection
         own = hosts.hosts[current]
-        path = os.path.join(own.values["pki_directory"], "fleetctl.conf")
+        path = fleetctl.locate_settings(own.values["pki_directory"])
         if getattr(connection, "transport", "") != "ssh" or not disk.takes_note(path):
             return
         settings = ssh_settings(hostvars[current])

@@ -42,13 +42,7 @@ def scale(planned: Planned, replicas: int) -> ReleasePlan:
         ({"arguments": ["--expose=80"]}, "start-first", True, ""),
         ({"replicas": 2, "update_order": "stop-first"}, "stop-first", False, "; stops first"),
         ({"ports": ["80:80"]}, "stop-first", True, "; stops first, as it has a port of its machine"),
-        (
-            UPLOADS,
-            "stop-first",
-            False,
-            "; stops first, as it writes to up: if two containers may (never for a database), set"
-            " concurrent_volumes and update_order",
-        ),
+        (UPLOADS, "stop-first", False, "; stops first, as it writes to up"),
         ({**SHARED, **FIRST}, "start-first", False, ""),
     ],
 )

@@ -16,6 +16,11 @@ SAME = ("ansible_user", "ansible_port", "ansible_ssh_private_key_file", "ansible
 MOST = 3
 
 
+def locate_settings(pki_directory: str) -> str:
+    """Return the path of the file that :func:`context` fills."""
+    return os.path.join(pki_directory, "fleetctl.conf")
+
+
 def destination(host: str, port: t.Any) -> str:
     """A host as ``fleetctl --tunnel`` takes it."""
     if not port or int(port) == 22:

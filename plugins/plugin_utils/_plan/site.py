@@ -16,7 +16,7 @@ import textwrap
 import typing as t
 
 from ...module_utils._common.etcd_versions import parse
-from . import network, steps
+from . import fleetctl, network, steps
 from .groups import DEFAULTS
 from .hosts import Cluster, Controller, Host
 from .steps import Step
@@ -95,6 +95,7 @@ class Run:
     :ivar new_authorities: names of the CAs that were created or renewed
     :ivar left_out: the roles that the tags have left out
     :ivar warnings: of the preflight, one sentence each
+    :ivar client_settings: the file by which flotilla reaches the cluster from the controller; "" if there is none
     """
 
     outlines: dict[str, Outline]
@@ -104,6 +105,7 @@ class Run:
     new_authorities: list[str]
     left_out: list[str]
     warnings: list[str]
+    client_settings: str
 
 
 @dataclasses.dataclass(frozen=True)
@@ -213,7 +215,10 @@ def _next(run: Run, host: Host, cluster: Cluster, given: t.Sequence[str], change
     status = f"Show the cluster's state: {command} flotilla.cluster.status"
     if not cluster.group(host.values["fleet_group"]):
         return [status]
-    return [f"Deploy a compose file: {command} flotilla.cluster.compose -e compose=compose.yml", status]
+    deploy = f"{command} flotilla.cluster.compose -e compose=compose.yaml"
+    if run.client_settings:
+        deploy = f"export FLEETCTL_CLUSTER={shlex.quote(run.client_settings)}; flotilla up -f compose.yaml"
+    return [f"Deploy a compose file: {deploy}", status]
 
 
 def _section(title: str, items: t.Sequence[str]) -> list[str]:
@@ -244,7 +249,7 @@ def finish(run: Run, host: Host, cluster: Cluster, options: t.Sequence[str]) -> 
         _etcd_line(run, cluster, members),
         _machines_line(run, cluster, machines),
         *(_section(changed, changes) if changes or uncertain else [f"{changed}: nothing"]),
-        *_section("Steps whose changes, if any, are shown above", uncertain),
+        *_section("May have changed something too; see their tasks above", uncertain),
         *_section("Left as they are", omitted),
         *_section("Needs attention", _attention(run, host, cluster)),
         "Next:",
@@ -276,6 +281,7 @@ def plan_site(
     hosts = {step.name: step.hosts for step in done}
     results = {name: gathered[name]["__flotilla_services"]["services"] for name in hosts.get("services", ())}
     signing = gathered[hosts["sign"][0]]["__pki_signed"] if "sign" in hosts else {}
+    settings = fleetctl.locate_settings(host.values["pki_directory"])
     run = Run(
         outlines={name: Outline(**outline) for name, outline in outlines.items()},
         units={name: [Unit.of(*item) for item in result.items()] for name, result in results.items()},
@@ -284,6 +290,7 @@ def plan_site(
         new_authorities=list(signing.get("made", ())),
         left_out=list(left_out),
         warnings=list(warnings),
+        client_settings=settings if controller.exists(settings) else "",
     )
     options = [word for source in inventories for word in ("-i", source)]
     return finish(run, host, cluster, [*options, *access_options(controller.arguments())])

@@ -30,6 +30,7 @@ _HINTS = {
     "can't set distinct values": "set either all limits or none under deploy.resources.limits",
     "depends on undefined service": "if that service has a profile, give it with --profile or COMPOSE_PROFILES",
     "is missing a value": "set the variable in the environment or in .env, or with 'flotilla secret set'",
+    "container name must be unique": "remove container_name from a service with several replicas",
     "dependency cycle detected": "remove one of these from depends_on or links",
     "additional propert": "correct or remove the key; keys that start with x- are ignored",
 }

@@ -49,7 +49,7 @@ _DUMP_POSTGRES = (
 def list_backups(repository: Repository, call: ListBackups) -> BackupList:
     """Return a repository's backups. One that has lost them all is an error: its disk may only be unmounted."""
     address, is_known = repository.address, repository.address == call.known
-    hint = "bring it back, or give backup another target" if is_known else "repair backup.target"
+    hint = "bring it back, or give backup another target" if is_known else "check backup.target and backup.environment"
     try:
         backups = repository.read(create=call.prepare and not is_known).backups
         if call.prepare:

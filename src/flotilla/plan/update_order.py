@@ -63,8 +63,7 @@ def explain_pause(service: Service) -> str:
         return "stops first"
     if obstacle := _find_obstacle(service):
         return f"stops first, as {obstacle}"
-    hint = f"if two containers may (never for a database), set concurrent_volumes and {_name_key(service)}"
-    return f"stops first, as it writes to {', '.join(compute_claims(service).volumes)}: {hint}"
+    return f"stops first, as it writes to {', '.join(compute_claims(service).volumes)}"
 
 
 def find_errors(services: Iterable[Service]) -> Iterator[str]:

@@ -28,6 +28,7 @@ def ended(
     left_out: t.Sequence[str] = (),
     members: t.Sequence[str] = (*NAMES,),
     arguments: str = "",
+    has_settings: bool = True,
 ) -> site.SitePlan:
     """End a run in which each playing host took the steps "due", and reported these differences from UNCHANGED."""
     hosts = {name: Host(name, VALUES, {"packages": {"etcd-server": "3.4.23-4+b4"}}) for name in NAMES}
@@ -41,7 +42,7 @@ def ended(
     return site.plan_site(
         hosts["a"],
         cluster,
-        mock.Mock(arguments=arguments.split),
+        mock.Mock(arguments=arguments.split, exists=lambda _path: has_settings),
         outlines=dict.fromkeys(playing, dataclasses.asdict(outline)),
         taken=[dataclasses.asdict(step) for step in taken],
         left_out=left_out,
@@ -64,9 +65,14 @@ def test_a_run_without_changes_ignores_what_an_earlier_play_has_signed():
         "Machines: 3 (a, b, c), all listed by fleet",
         "Changed: nothing",
         "Next:",
-        "  - Deploy a compose file: ansible-playbook -i 'my hosts.yml' flotilla.cluster.compose -e compose=compose.yml",
+        "  - Deploy a compose file: export FLEETCTL_CLUSTER=/srv/.pki/flotilla/fleetctl.conf;"
+        " flotilla up -f compose.yaml",
         "  - Show the cluster's state: ansible-playbook -i 'my hosts.yml' flotilla.cluster.status",
     ]
+
+
+def test_without_settings_for_flotilla_the_playbook_is_suggested():
+    assert "flotilla.cluster.compose" in ended(has_settings=False).summary[-2]
 
 
 def test_suggested_commands_log_in_and_open_the_vault_as_this_run_did():
