@@ -5,7 +5,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import socket
 from pathlib import Path
 
 import pytest
@@ -50,3 +52,25 @@ async def test_a_machine_that_got_another_subnet_gives_up_its_old_address(monkey
     monkeypatch.setattr(system, "run", run)
     await mesh.Mesh(SETTINGS, "b").apply(PEERS["b"], {"c": PEERS["c"]}, {})
     assert [one for one in changes if "delete" in one] == ["address delete 10.68.0.1/32 dev flotilla-mesh"]
+
+
+async def test_wg_is_not_run_before_wireguard_go_listens(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """It would delete the socket."""
+    listening = []
+
+    async def run(*words: str, text: str = "") -> str:
+        if "-details" in words or "wireguard" in words:
+            raise CommandError("the kernel has no WireGuard")
+        if words[0] == "systemctl":
+            server.bind(str(tmp_path / "s"))
+            asyncio.get_running_loop().call_later(0.2, server.listen)
+        if words[0] == "wg":
+            listening.append(server.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))
+        return "(none)\t(none)\t0\toff\n" if "dump" in words else ""
+
+    monkeypatch.setattr(mesh, "run", run)
+    monkeypatch.setattr(system, "run", run)
+    monkeypatch.setattr(mesh, "_GO_SOCKET", tmp_path / "s")
+    with socket.socket(socket.AF_UNIX) as server:
+        await mesh.Mesh(SETTINGS, "a").apply(PEERS["a"], {}, {})
+    assert set(listening) == {1}

@@ -81,7 +81,7 @@ def explain_grant(grant: str) -> str:
     if not value and key in ("path", "devices", "cap_add", "backup"):
         return ROOT
     if not (text := GIVES.get(key) or _OF_KEYS.get(key)):
-        return f"whatever that key allows, which may be {ROOT}"
+        return f"all that this setting can do, which may include {ROOT}"
     return text if value or text == ROOT else text.replace("that ", "any ")
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
+import socket
 from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import IPv4Address
@@ -34,6 +35,16 @@ def derive_mac(peer: Peer) -> str:
 
 def _endpoint(peer: Peer) -> str:
     return f"[{peer.address}]:{peer.port}" if ":" in peer.address else f"{peer.address}:{peer.port}"
+
+
+def _is_go_listening() -> bool:
+    """Return whether wireguard-go takes connections at its control socket.
+
+    ``wg show`` would delete a socket that does not listen yet (findings/wg-show-removes-socket.sh).
+    """
+    with socket.socket(socket.AF_UNIX) as probe:
+        probe.setblocking(False)
+        return probe.connect_ex(str(_GO_SOCKET)) == 0
 
 
 async def uplink_mtu() -> int:
@@ -95,7 +106,7 @@ class Mesh:
             log.info("the kernel has no WireGuard: wireguard-go takes its place")
             await run("systemctl", "start", TUNNEL_UNIT)
             async with asyncio.timeout(10):
-                while not await succeeds("wg", "show", MESH):  # it has no way to tell that it is up
+                while not _is_go_listening():  # it has no way to tell that it is up
                     await asyncio.sleep(0.05)
 
     async def _set_wireguard(self, own: Peer, peers: Mapping[str, Peer]) -> None:
