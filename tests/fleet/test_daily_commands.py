@@ -10,6 +10,7 @@ import os
 import re
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -19,7 +20,7 @@ from shop import WEB, Shop
 from flotilla.client import stream_calls as calls
 from flotilla.client.overview import Answers, Figures, ServiceFigures, Usage
 from flotilla.common import codec
-from flotilla.fleetd.engine.notices import of_units
+from flotilla.fleetd.engine.notices import list_new_failures, of_units
 from flotilla.fleetd.releases import rollout
 from flotilla.fleetd.streams.link import Link, MachineCall, answer
 
@@ -86,6 +87,20 @@ def test_port_stats_and_status(shop: Shop) -> None:
     assert "the figures of core-c are missing" in said
     assert [word in said for word in ("50", "20 ms")] == [True, True], said
     assert all(name in shop.ok("status") for name in ("core-a", "core-b", "core-c"))
+
+
+def test_an_alarm_asks_for_no_deployment_once_a_later_release_is_there(shop: Shop) -> None:
+    def asks() -> list[bool]:
+        failures = list_new_failures(shop.cluster.run(shop.cluster.store.read_image()), {}, time.time())[0]
+        return ["deploy again" in one.text for one in failures]
+
+    shop.up(1)
+    shop.cluster.fail("web:2")
+    shop.write(2)
+    shop.refused("up")
+    assert asks() == [True]
+    shop.up(3)
+    assert asks() == [False]
 
 
 def test_a_release_that_answers_with_errors_is_rolled_back(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:

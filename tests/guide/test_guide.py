@@ -200,3 +200,4 @@ def test_the_guide_leads_to_an_application_that_survives_its_machine(tmp_path: P
         lab.kill(before["machine"])
         reader.visits = 1  # those of the last minute may be lost, and the first ones must not
         wait("a visit elsewhere", SECONDS, lambda: reader.visit(before["standby"]) is None, pause=2)
+        assert f"machine {before['machine']} is gone" in reader.flotilla("status || :")

@@ -26,6 +26,10 @@ T = TypeVar("T")
 _SECONDS = 30.0
 #: The states in which a replica needs nobody.
 _WELL = ("running", "completed", "scheduled", "exited", "stopped")
+_MACHINE_HINTS = {
+    "gone": "switch it on, or drain it if it is gone for good",
+    "faulty": "'fleetctl list-machines' says why",
+}
 
 
 def print_records(context: Context, records: Sequence[Mapping[str, object]], rows: Sequence[Sequence[object]]) -> None:
@@ -159,14 +163,15 @@ def status_command(context: Context) -> int:
     except CtlError as error:
         overview, attention = Overview(), [*attention, f"the cluster does not answer: {error}"]
     # a notice comes only when a problem has lasted
-    told = " ".join(attention)
     attention += [
-        f"machine {one.name} is {one.state}"
+        f"machine {one.name} is {one.state}: {_MACHINE_HINTS[one.state]}"
         for one in overview.machines
-        if one.state in ("gone", "faulty") and one.name not in told
+        if one.state in _MACHINE_HINTS
     ]
     attention += [
-        f"etcd {url} does not answer" for url, answers in overview.etcd.items() if not answers and url not in told
+        f"etcd {url} does not answer: see whether its machine is on, and 'systemctl status etcd' there"
+        for url, answers in overview.etcd.items()
+        if not answers
     ]
     attention += [
         f"{one.name} of {application.name} is {one.state}{f': {one.reason}' * bool(one.reason)}"

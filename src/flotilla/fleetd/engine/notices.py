@@ -290,11 +290,11 @@ def _due(assigned: Assignment | None, state: UnitState | None) -> str:
     return "starting" if state.job != assigned.desired else ""
 
 
-def _describe_failure(name: str, release: ReleaseStatus) -> Notice:
+def _describe_failure(name: str, release: ReleaseStatus, is_latest: bool = True) -> Notice:
     what = "was rolled back" if release.state == ROLLED_BACK else "failed"
     text = (
         f"release {release.number} of {name} {what}: {release.message}{release.migrations_note}; see 'flotilla -p"
-        f" {name} history', and deploy again"
+        f" {name} history'{', and deploy again' if is_latest else '; a later release has followed'}"
     )
     return Notice("release", f"{name} {release.number}", _line(text))
 
@@ -316,7 +316,7 @@ def list_new_failures(image: Image, told: Mapping[str, str], now: float) -> tupl
         known = next((one.number for one in application.releases if one.token == told.get(name)), 0)
         for one in application.releases:
             if one.has_failed and one.number > known and one.created > now - FAILURES_TOLD:
-                new.append(_describe_failure(name, one))
+                new.append(_describe_failure(name, one, one == application.latest))
                 after[name] = one.token
     return new, after
 
