@@ -181,7 +181,7 @@ class Users:
                 yield f"{one.name} is moving to {image.host_name(one.target)} already: wait for that"
             if one.machine in one.leftovers and not origin:
                 yield f"the last move of {one.name} is being cleaned up: try again in a moment"
-            if writers := self.list_global_users(one):
+            if not names and (writers := self.list_global_users(one)):
                 yield f"{writers[0]} runs on every machine, and writes to {one.name}: copy it with 'flotilla volume cp'"
         yield from self._obstacles_of_units(names, origin)
 
