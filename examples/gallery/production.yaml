@@ -10,7 +10,7 @@ x-flotilla:
     target: ${BACKUP_TARGET}
     password: ${BACKUP_PASSWORD}
   verify:
-    schedule: Sun 04:00
+    times: Sun 04:00
     check: {web: python3 manage.py migrate --check}
   nightly: {schedule: "*-*-* 03:30:00"}
   web:

@@ -89,7 +89,7 @@ def test_bad_input_changes_nothing(saved: Shop, server: Server) -> None:
     with untouched(saved):
         said = deploy(saved, server, fails=True, password="second-word")
         assert ("backup.password does not open" in said, "second-word" in said) == (True, False)
-        assert "calendar event" in deploy(saved, server, fails=True, schedule="sometimes")
+        assert "calendar event" in deploy(saved, server, fails=True, times="sometimes")
         listed = saved.follow(saved.flotilla("restore", "--yes", "--time=2020-01-01", fails=True), "backup ls")
         assert "no terminal" in saved.flotilla("restore", fails=True)
         assert "has no volume nothing" in saved.flotilla("restore", "--yes", "nothing", fails=True)
@@ -131,9 +131,7 @@ def test_the_next_leader_starts_what_a_backup_has_stopped(shop: Shop, lab: Lab, 
 
 
 def test_backups_and_verifications_come_at_their_times(shop: Shop, server: Server) -> None:
-    shop.describe(
-        NOTES, backup={**server.settings, "schedule": "minutely", "stop": False}, verify={"schedule": "minutely"}
-    )
+    shop.describe(NOTES, backup={**server.settings, "times": "minutely", "stop": False}, verify={"times": "minutely"})
     shop.up()
     wait("a verified backup", 300, lambda: shop.volumes()["shop_data"]["backup_verified"], pause=10)
     deploy(shop, server)

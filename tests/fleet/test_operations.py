@@ -31,7 +31,7 @@ from flotilla.fleetd.volumes.store import write_records
 from flotilla.fleetd.volumes.users import Users
 
 DB, MIGRATE, WEB = "shop-db@1.service", "shop-migrate.service", "shop-web@1.service"
-BACKUP = {"target": "sftp:b:/b", "password": "word", "schedule": "*-02-29"}
+BACKUP = {"target": "sftp:b:/b", "password": "word", "times": "*-02-29"}
 TOKEN = "0123456789abcdef"
 
 
@@ -168,7 +168,7 @@ def test_backups_and_checks_come_by_themselves_and_are_missed(saved: Shop, monke
     assert [len(saved.list_data_notices(left + more)) for more in (0, 3600)] == [0, 1]
     saved.cluster.failures["a", "check-repository", False] = "a pack is damaged"
     monkeypatch.setattr(operations, "CHECK_SECONDS", 1)
-    write(saved, backup={**BACKUP, "schedule": "*:*:0/3", "stop": False})
+    write(saved, backup={**BACKUP, "times": "*:*:0/3", "stop": False})
     assert "update  (backup)" in saved.ok("up")
     wait("both", SECONDS, lambda: saved.cluster.backups[1:] and saved.list_data_notices(), pause=0.1)
     assert [list_rows(saved)["shop_data"][key] for key in ("last_backup", "error")] == ["", "core-a: a pack is damaged"]

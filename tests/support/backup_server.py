@@ -39,7 +39,7 @@ def serve_backups(lab: Lab, folder: Path) -> Iterator[Server]:
             wait("the backup server", 60, lambda: not socket.create_connection((lab.gateway, PORT)).close())
             # midnight must not bring a backup that no test has asked for
             yield Server(
-                folder, {"target": f"rest:http://{lab.gateway}:{PORT}", "password": PASSWORD, "schedule": "*-02-29"}
+                folder, {"target": f"rest:http://{lab.gateway}:{PORT}", "password": PASSWORD, "times": "*-02-29"}
             )
         finally:
             process.terminate()

@@ -656,7 +656,7 @@ argument_specs:
         description: >-
           What restic needs to reach it, such as C(AWS_ACCESS_KEY_ID). It is encrypted in the cluster.
         type: dict
-      schedule:
+      times:
         description: >-
           A systemd calendar event, such as V(hourly) or V(03:30 Europe/Berlin); in UTC unless it names a zone.
         type: str
@@ -679,7 +679,7 @@ argument_specs:
       How and when the standby copy and the newest backup are verified, by starting a clone of each. Tasks cannot
       include this entry point.
     options:
-      schedule:
+      times:
         description: >-
           A systemd calendar event, such as V(weekly); in UTC unless it names a zone. Without it only C(flotilla verify)
           does so.

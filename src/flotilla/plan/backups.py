@@ -93,8 +93,8 @@ def _find_verify_errors(verify: VerifySettings, deployment: Deployment) -> Itera
 
 def list_calendars(deployment: Deployment) -> dict[str, str]:
     """Return the calendar events of a deployment's backups and verifications, by their keys."""
-    settings = {"backup.schedule": deployment.backup, "verify.schedule": deployment.verify}
-    return {key: one.schedule for key, one in settings.items() if one and one.schedule}
+    settings = {"backup.times": deployment.backup, "verify.times": deployment.verify}
+    return {key: one.times for key, one in settings.items() if one and one.times}
 
 
 def explain_calendar_error(key: str, text: str) -> str:
@@ -133,7 +133,7 @@ def judge(deployment: Deployment, before: Deployment) -> tuple[list[str], list[s
     mounts = [mount for one in deployment.services for mount in data_mounts(one)]
     errors = [] if mounts else ["backup is set, but no service has a volume: add one, or remove backup"]
     is_new = not before.backup or before.backup.target != without_credentials(backup.target)
-    warnings = [f"the first backup is made at its time ({backup.schedule}), or by 'flotilla backup'"] if is_new else []
+    warnings = [f"the first backup is made at its time ({backup.times}), or by 'flotilla backup'"] if is_new else []
     if before.backup and choose_method(before) == choose_method(deployment):
         return errors, warnings
     if backup.stop is None and choose_method(deployment) == STOP:

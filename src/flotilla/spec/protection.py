@@ -49,7 +49,8 @@ class BackupSettings:
         default_factory=dict,
         secret=True,
     )
-    schedule: str = key(
+    # not "schedule": x-flotilla.backup also holds the keys of a job that is called backup
+    times: str = key(
         "A systemd calendar event, such as V(hourly) or V(03:30 Europe/Berlin); in UTC unless it names a zone.",
         default="daily",
         guard=True,
@@ -80,7 +81,7 @@ class BackupSettings:
 class VerifySettings:
     """How and when the standby copy and the newest backup are verified, by starting a clone of each."""
 
-    schedule: str = key(
+    times: str = key(
         "A systemd calendar event, such as V(weekly); in UTC unless it names a zone. Without it only"
         " C(flotilla verify) does so.",
         default="",

@@ -745,9 +745,7 @@ async def test_what_did_not_start_is_told_and_tried_again(
     assert 2 <= rig.systemd.starts["u.service"] <= 3, "it is tried less and less often"
     assert published(rig).error == reason
     rig.systemd.ends.clear()
-    await asyncio.sleep(0.5)
-    assert "u.service" in rig.systemd.active
-    assert published(rig).error == ""
+    await wait_async("its start", 10, lambda: "u.service" in rig.systemd.active and not published(rig).error)
 
 
 async def test_a_start_that_was_canceled_is_told_when_it_happens_again(

@@ -58,9 +58,9 @@ class Schedule(NamedTuple):
 
 def read_schedule(deployment: Deployment) -> Schedule:
     """Return the operations that apply to a deployment."""
-    verify = deployment.verify.schedule if deployment.verify else ""
-    events = {BACKUP: deployment.backup.schedule, CHECK: "", VERIFY[BACKUP]: verify} if deployment.backup else {}
-    events |= {VERIFY[STANDBY]: verify} if any(one.standby for one in deployment.services) else {}
+    times = deployment.verify.times if deployment.verify else ""
+    events = {BACKUP: deployment.backup.times, CHECK: "", VERIFY[BACKUP]: times} if deployment.backup else {}
+    events |= {VERIFY[STANDBY]: times} if any(one.standby for one in deployment.services) else {}
     address = deployment.backup.locate_repository(deployment.name) if deployment.backup else ""
     return Schedule(events, choose_method(deployment) == STOP, address)
 

@@ -320,12 +320,12 @@ RULES: Mapping[type, Mapping[str, Rule]] = {
     },
     Acme: {**_allow("email"), "directory_url": lambda url, _context: [f"acme.directory_url={url}"]},
     BackupSettings: {
-        **_allow("password schedule keep stop"),
+        **_allow("password times keep stop"),
         "target": lambda target, _context: [name_target(target)],
         "environment": _judge_restic,
     },
     # its clone has no more than the application itself
-    VerifySettings: _allow("schedule check allow"),
+    VerifySettings: _allow("times check allow"),
 }
 #: What users call the keys of these sections, before the key's name.
 _PATHS = {Acme: "acme.", BackupSettings: "backup.", Constraints: "constraints."}
