@@ -74,7 +74,8 @@ def test_it_is_restored_elsewhere_when_its_machine_is_lost(shop: Shop, lab: Lab,
     said = words(lab.play("drain.yml", drain_hosts=lost, more=["--check"]))
     assert said.index(f"{lost} has these volumes without a backup: shop_data") < said.index("Move the machine's units")
     shop.flotilla("backup")
-    assert "volumes without a backup" not in words(lab.play("drain.yml", drain_hosts=lost, more=["--check"]))
+    said = words(lab.play("drain.yml", drain_hosts=lost, more=["--check"]))
+    assert [text for text in ("has these volumes", "may have volumes") if text in said] == []
     fill(shop, 1)
     lab.kill(lost)
     wait("the loss of the machine", 60, lambda: not shop.volumes()["shop_data"]["present"], pause=1)
