@@ -51,11 +51,14 @@ def keep_figures(what: str, figures: Mapping[str, float]) -> None:
 
 
 @contextlib.contextmanager
-def under_load(lab: Lab, what: str) -> Iterator[None]:
-    """Write to etcd during the block: no acknowledged write may be lost, and no pause may outlast a machine's lease."""
+def under_load(lab: Lab, what: str, authority: Path | None = None) -> Iterator[None]:
+    """Write to etcd during the block: no acknowledged write may be lost, and no pause may outlast a machine's lease.
+
+    :param authority: the CAs that the writer reads for each new connection, if not those that hosts trust at the start
+    """
     ca, cert, key = lab.files()
     urls = [f"https://{address}:2379" for address in lab.addresses]
-    writer = Writer(urls, (cert, key), ca, password=lab.root_password())
+    writer = Writer(urls, (cert, key), str(authority or ca), password=lab.root_password())
     writer.start()
     begun = time.monotonic()
     try:

@@ -145,7 +145,8 @@ def test_a_rotation_needs_all_hosts_and_a_healthy_cluster(lab: Lab) -> None:
 def test_new_authorities_come_in_three_passes(lab: Lab) -> None:
     old = [str(Path(path).rename(f"{path}.old")) for path in lab.files()]
     units = invocations(lab)
-    with under_load(lab, "new authorities, up to the last pass"):
+    # like every client, the writer has to learn the new CA before members show its certificates
+    with under_load(lab, "new authorities, up to the last pass", lab.folder / "pki/etcd-client-ca.crt"):
         lab.play("rotate_certs.yml", rotate_certs_authorities=True, rotate_certs_keep_old=True)
     assert trusted(lab, "etcd-peer-ca") == trusted(lab, "etcd-client-ca") == [2, 2, 2]
     with under_load(lab, "the old authorities dropped"):
