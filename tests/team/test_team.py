@@ -165,6 +165,6 @@ def test_a_job_takes_the_secrets_from_lookups(team: Team) -> None:
     ("variables", "why"), [({}, "this user cannot write there"), ({"awx_job_id": 7}, "AWX deletes")]
 )
 def test_a_job_that_needs_a_new_authority_changes_nothing(team: Team, variables: dict[str, int], why: str) -> None:
-    said = team.job(fails=True, docker_listen="0.0.0.0:2376", **variables)
+    said = team.job(fails=True, docker_listen=f"{team.lab.addresses[0]}:2376", **variables)
     assert f"docker-ca.key, but {why}" in words(said)
     assert unchanged(said)
