@@ -75,9 +75,13 @@
           # evaluated before "when", also in a run that only cleans
           delegate_to: "{{ __demo.witness | default(inventory_hostname) }}"
 
-        - name: Show the page
-          ansible.builtin.debug:
-            msg: "{{ __demo_page.content | trim }}"
+        - name: Show the page, and check that it is that of hello.service
+          ansible.builtin.assert:
+            that: __demo_page.content | trim == __demo.page
+            success_msg: "{{ __demo.page }}"
+            fail_msg: >-
+              {{ __demo.url }} answers "{{ __demo_page.content | trim | truncate(80) }}", not "{{ __demo.page }}".
+              Another program has the port of hello.service: stop it, and run this again.
 
         - name: Kill the machine and find the unit on another
           ansible.builtin.include_tasks: tasks/demo_failover.yml

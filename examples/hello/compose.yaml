@@ -12,7 +12,7 @@ services:
         echo "$$GREETING from $$(hostname)" >>/tmp/www/index.html; exec httpd -f -v -p 8000 -h /tmp/www
     environment:
       GREETING: ${GREETING:-Hello}
-    ports: ["8080:8000"]
+    ports: ["8000:8000"]
     init: true
     deploy:
       replicas: 2

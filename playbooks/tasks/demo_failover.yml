@@ -48,7 +48,7 @@
     return_content: true
     use_proxy: false
   register: __demo_page
-  until: __demo_page is success
+  until: __demo_page is success and __demo_page.content | trim == __demo_moved.page
   retries: 20
   delay: 1
   delegate_to: "{{ __demo.witness }}"

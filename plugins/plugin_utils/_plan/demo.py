@@ -19,6 +19,7 @@ class DemoPlan:
     :ivar machine: id of the machine that runs hello.service
     :ivar host: what the inventory calls that
     :ivar url: of the page that it serves
+    :ivar page: the text of that page, which tells it from another program's on the same port
     :ivar witness: another host, which is left when that one is lost
     """
 
@@ -27,6 +28,7 @@ class DemoPlan:
     machine: str
     host: str
     url: str
+    page: str
     witness: str
 
 
@@ -35,7 +37,6 @@ def plan_demo(
 ) -> DemoPlan:
     """fleet knows machines by id and address, Ansible by name."""
     by_address = {address(cluster.hosts[name], "fleet_public_ip"): name for name in cluster.playing}
-    addresses = {machine["id"]: machine["primary_ip"] for machine in machines}
     names = {machine["id"]: by_address.get(machine["primary_ip"]) or machine["name"] for machine in machines}
 
     def line(unit: Values) -> str:
@@ -43,12 +44,14 @@ def plan_demo(
         return f"{unit['name']:<20} {', '.join(places) or unit['desired_state']}\n"
 
     hello = next(unit["machine_id"] for unit in units if unit["name"] == "hello.service")
+    serving = next(machine for machine in machines if machine["id"] == hello)
     witness = next((name for name in cluster.playing if name != names[hello]), "")
     return DemoPlan(
         problems=[] if witness else [f"{names[hello]} is the only machine, and a failover takes two: add one"],
         table="".join(map(line, units)),
         machine=hello,
         host=names[hello],
-        url=f"http://{in_url(addresses[hello])}:8080/",
+        url=f"http://{in_url(serving['primary_ip'])}:8080/",
+        page=f"Hello from {serving['name']}",
         witness=witness,
     )

@@ -83,13 +83,11 @@ def plan_discovery(host: Host, cluster: Cluster, controller: Controller) -> Disc
         "directories": [{"path": DATA, "owner": "etcd", "group": "etcd", "mode": "0700"}],
         "files": [unit(STORE)],
         "ready": [{"type": "http", "url": f"{store_url}/health", "contains": '"health":"true"', **(tls if v3 else {})}],
-        "ready_timeout": 60,
     }
     face = {
         "name": FACE,
         "files": [unit(FACE)],
         "ready": [{"type": "tcp", "host": reached, "port": settings.port}],
-        "ready_timeout": 60,
     }
     keys = {"ca_cert": tls["ca"], "client_cert": tls["cert"], "client_key": tls["key"]}
     return DiscoveryPlan(

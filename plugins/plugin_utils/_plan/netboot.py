@@ -117,7 +117,6 @@ def _http(
         "files": [*files, *made.files],
         "absent": made.absent,
         "ready": [{"type": "http", "url": f"{server.url}/boot.ipxe", "contains": "#!ipxe"}],
-        "ready_timeout": 60,
     }
 
 
@@ -133,7 +132,6 @@ def _dhcp(settings: Netboot, files: list[dict[str, t.Any]]) -> dict[str, t.Any]:
                 "contains": ":67",
             }
         ],
-        "ready_timeout": 60,
     }
 
 

@@ -122,6 +122,7 @@ UNITS = [
 def test_the_demo_calls_machines_as_the_inventory_does():
     plan = demo.plan_demo(FIRST, THREE, Memory(), MACHINES, UNITS)
     assert (plan.machine, plan.host, plan.url, plan.witness) == ("m1", "core-01", "http://192.0.2.11:8080/", "core-02")
+    assert plan.page == "Hello from localhost"  # the unit knows its machine's host name only
     assert plan.table.splitlines()[1:] == ["watch.service        core-02, core-03", "web@.service         inactive"]
 
 
