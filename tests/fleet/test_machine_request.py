@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import Any, cast
 from unittest.mock import patch
@@ -32,7 +33,7 @@ from flotilla.common.machine_requests import (
     MachineRequest,
     VolumeTask,
 )
-from flotilla.node import machine_request
+from flotilla.node import machine_request, volume_tasks
 from flotilla.supervisor import resources
 from flotilla.supervisor.engine import Engine
 
@@ -48,6 +49,7 @@ done; echo ']'; exit $status"""
 @pytest.fixture
 def play(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Play:
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    monkeypatch.setattr(volume_tasks, "STATE", tmp_path / "state")
 
     def program(name: str, script: str) -> None:
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
@@ -73,11 +75,30 @@ def test_an_engine_that_does_not_answer_is_not_taken_for_an_empty_one(play: Play
 
 
 def test_a_volume_that_stays_is_an_error_and_one_that_is_gone_is_none(play: Play) -> None:
+    play("systemctl", "exit 5")
     play("docker", 'case $4 in used) echo volume is in use ;; *) echo "$4: no such volume" ;; esac >&2; exit 1')
     assert not answer(RemoveVolume("gone")).failure
     (error,) = answer(RemoveVolume("used")).errors
     assert error.startswith("cannot remove the volume used: ")
     assert error.endswith("volume is in use")
+
+
+def test_a_removal_waits_for_a_task_that_renames_the_volume(play: Play, tmp_path: Path) -> None:
+    (data := tmp_path / "shop_data" / "_data").mkdir(parents=True)
+    known = json.dumps([{"Name": "shop_data", "Mountpoint": str(data)}])
+    play("systemctl", "exit 5")
+    play(
+        "docker",
+        f"""case $2 in
+        inspect) [ -d {data} ] || {{ echo no such volume >&2; exit 1; }}; echo '{known}' ;;
+        rm) rm -r {data.parent} ;; esac""",
+    )
+    with ThreadPoolExecutor(1) as threads:
+        with volume_tasks.locked("shop_data"):
+            removal = threads.submit(answer, RemoveVolume("shop_data"))
+            assert not wait([removal], timeout=1).done
+            data.parent.rename(tmp_path / "shop_data.aside")
+        assert not removal.result(timeout=30).failure
 
 
 async def list_resources(answers: dict[str, object]) -> Resources:

@@ -127,11 +127,15 @@ def _check_lego(_context: Context, call: calls.CheckLego) -> dict[str, str]:
 
 
 def _remove_volume(context: Context, call: calls.RemoveVolume) -> None:
+    from . import volume_tasks
+
     try:
-        storage = Storage(call.volume)
-        if is_folder(call.volume) and not ((marker := storage.marker()) and marker.record and marker.record.copy_of):
-            storage.forget()  # the machine's owner may have further uses for it
-        else:
+        # a machine that is back after a failover may be renaming this volume
+        with volume_tasks.take_over(call.volume) as storage:
+            marker = storage.marker() if is_folder(call.volume) else None
+            if is_folder(call.volume) and not (marker and marker.record and marker.record.copy_of):
+                storage.forget()  # the machine's owner may have further uses for it
+                return
             if Path(UNRECORDED, call.volume).exists():
                 # the supervisor may be removing this copy too; any other error comes again below
                 with contextlib.suppress(CtlError, OSError):
