@@ -8,10 +8,10 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import select
 import signal
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -126,15 +126,15 @@ def measured(
             stderr=subprocess.STDOUT,
             start_new_session=True,
         )
-        ended = os.pidfd_open(process.pid)
+        # wait() with a time limit looks every 50 ms only, which is much of a short play
+        waiter = threading.Thread(target=process.wait)
+        waiter.start()
         try:
-            # wait() with a time limit looks every 50 ms only, which is much of a short play
-            select.select([ended], [], [], timeout)
+            waiter.join(timeout)
             code = process.poll()
             if code is None:
                 raise BenchError(f"{argv[0]} did not finish within {timeout:.0f} s; its output is in {log}")
         finally:
-            os.close(ended)
             if process.poll() is None:
                 os.killpg(process.pid, signal.SIGKILL)
                 process.wait()

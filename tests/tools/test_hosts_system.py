@@ -154,7 +154,10 @@ def test_a_process_is_known_by_its_start() -> None:
     assert guest.inspect(2**22 + 1) is None
 
 
-def test_a_signal_never_reaches_a_process_that_took_over_an_id() -> None:
+def test_a_signal_never_reaches_a_process_that_took_over_an_id(monkeypatch: pytest.MonkeyPatch) -> None:
+    # as in a Python that was built against an old kernel
+    monkeypatch.delattr(os, "pidfd_open", raising=False)
+    monkeypatch.delattr(signal, "pidfd_send_signal", raising=False)
     with subprocess.Popen(["sleep", "60"]) as child:
         seen = guest.inspect(child.pid)
         assert seen is not None

@@ -12,7 +12,6 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import os
-import select
 import signal
 import socket
 import subprocess
@@ -397,20 +396,11 @@ def _greets(address: str) -> bool:
 
 
 def send_signal(process: Process | None, number: int) -> None:
-    """Send a signal to exactly the process that was looked at."""
-    if process is None:
-        return
-    try:
-        descriptor = os.pidfd_open(process.pid)
-    except ProcessLookupError:
-        return
-    try:
-        now = inspect(process.pid)
-        if now and now.started == process.started:
-            with contextlib.suppress(ProcessLookupError):
-                signal.pidfd_send_signal(descriptor, number)
-    finally:
-        os.close(descriptor)
+    """Send a signal to a process, unless it has ended or its id now belongs to another one."""
+    # Not through a pidfd, which Python lacks if it was built against an old kernel, as conda-forge's is.
+    if process and (now := inspect(process.pid)) and now.started == process.started:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(process.pid, number)
 
 
 def _wait_until_off(places: Iterable[Place], timeout: float) -> list[Place]:
@@ -418,15 +408,8 @@ def _wait_until_off(places: Iterable[Place], timeout: float) -> list[Place]:
     deadline = time.monotonic() + timeout
     left = []
     for place in places:
-        while (pids := processes(place)) and (rest := deadline - time.monotonic()) > 0:
-            with contextlib.suppress(ProcessLookupError):
-                descriptor = os.pidfd_open(pids[0])
-                try:
-                    select.select([descriptor], [], [], min(rest, 0.25))
-                finally:
-                    os.close(descriptor)
-                # A zombie that its parent has not fetched yet is still listed.
-                time.sleep(0.005)
+        while (pids := processes(place)) and time.monotonic() < deadline:
+            time.sleep(0.02)
         if pids:
             left.append(place)
     return left
