@@ -372,7 +372,7 @@ venv: ## make .venv from requirements/dev.txt
 	@tools/venv.sh
 
 lock: venv ## make requirements/dev.txt from dev.in (UPGRADE=1: with the newest versions)
-	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
+	$(BIN)/uv pip compile --quiet --universal --python-version $(file <.python-version) --generate-hashes --no-emit-index-url \
 		--custom-compile-command 'make lock' $(if $(UPGRADE),--upgrade) \
 		requirements/dev.in --output-file requirements/dev.txt
 

@@ -33,6 +33,7 @@ build_ignore:
   - "*.mypy_cache"
   - "*.pytest_cache"
   - "*.ruff_cache"
+  - .python-version
   - .venv
   - .venv.lock
   - .yamllint

@@ -25,7 +25,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 from localhosts.cluster import USAGE_VARIABLE
@@ -218,7 +218,7 @@ class Lanes:
             result="failed" if status else "passed",
             commit=self._commit[:8],
             code=self._code,
-            ended=datetime.now(timezone.utc).replace(microsecond=0),
+            ended=datetime.now(UTC).replace(microsecond=0),
             minutes=round((time.monotonic() - begun) / 60, 1),
             processor_minutes=round((used.ru_utime + used.ru_stime + hosts) / 60, 1),
         )

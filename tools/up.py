@@ -125,7 +125,7 @@ def content_hash(root: Path, sources: Iterable[str]) -> str:
 def _read_stamp(path: Path) -> str:
     try:
         return str(json.loads(path.read_text())["sources"])
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return ""
 
 

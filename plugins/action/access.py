@@ -34,7 +34,7 @@ def _read_key(given: Values) -> Key:
         day = datetime.date.fromisoformat(str(given["expires"]))
     except ValueError:
         raise CtlError(f"key {given['name']}: expires is {given['expires']!r}: give a day such as 2027-12-31") from None
-    end = datetime.datetime.combine(day, datetime.time(), datetime.timezone.utc)
+    end = datetime.datetime.combine(day, datetime.time(), datetime.UTC)
     patterns = given["applications"] or ([] if given["role"] == DEPLOY else [ALL])
     return Key(given["name"], given["role"], tuple(patterns), int(end.timestamp()))
 

@@ -146,7 +146,7 @@ class Authorities:
         if done or dry:
             return not done
         if step == "trust" and not coming:
-            stamp = f"{datetime.datetime.now(datetime.timezone.utc):%Y%m%dT%H%M%SZ}"
+            stamp = f"{datetime.datetime.now(datetime.UTC):%Y%m%dT%H%M%SZ}"
             self.make(f"{name}.next", f"{self._cluster} {name}"[:47] + f" {stamp}")
             after = present + self._blocks(paths["next.crt"])[:1]
         self._store.write(paths["crt"], b"".join(after))
@@ -196,7 +196,7 @@ class Authorities:
 
 
 def _in_days(days: int) -> datetime.datetime:
-    return datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(days=days)
+    return datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=days)
 
 
 def rotated(

@@ -332,7 +332,7 @@ def read_local(params: dict[str, t.Any], limits: _limits.Limits | None) -> dict[
 
 
 def now() -> datetime.datetime:
-    return datetime.datetime.now(datetime.timezone.utc)
+    return datetime.datetime.now(datetime.UTC)
 
 
 def describe(view: View | None, details: t.Mapping[int, _etcd_check.Detail]) -> list[dict[str, t.Any]]:

@@ -242,7 +242,7 @@ class Host:
             except ValueError:
                 found = text.decode("utf-8", "replace")
             return Answer(answer.status, found, time.monotonic() - begun)
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return Answer(0, None, time.monotonic() - begun)
         finally:
             connection.close()

@@ -271,7 +271,7 @@ def _record(value: bytes) -> dict[str, object]:
     """A JSON object, {} for anything else: garbage is a fault that tests inject."""
     try:
         found = json.loads(value)
-    except (ValueError, UnicodeDecodeError):
+    except ValueError, UnicodeDecodeError:
         return {}
     return found if isinstance(found, dict) else {}
 

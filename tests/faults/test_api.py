@@ -110,7 +110,7 @@ def _great(host: Host) -> bytes:
         try:
             for _ in range(20):
                 client.sendall(b"x" * 2**20)
-        except (BrokenPipeError, ConnectionResetError):
+        except BrokenPipeError, ConnectionResetError:
             pass  # it has heard enough
         return _first_line(client)
 
@@ -126,7 +126,7 @@ def _chunked(host: Host) -> bytes:
         try:
             for _ in range(20):
                 client.sendall(b"100000\r\n" + b"x" * 2**20 + b"\r\n")
-        except (BrokenPipeError, ConnectionResetError):
+        except BrokenPipeError, ConnectionResetError:
             pass
         return _first_line(client)
 

@@ -170,7 +170,7 @@ def test_damaged_bytes_are_a_message_or_refused(call: Any, at: int, noise: bytes
     try:
         found = (protobuf.decode_json if in_json else protobuf.decode)(kind, data[:at] + noise + data[at + 1 :])
         checks.check_request(kind, found)
-    except (ValueError, RefusalError):
+    except ValueError, RefusalError:
         return
     assert protobuf.from_json(kind, protobuf.to_json(kind, found)) == found
 
@@ -190,7 +190,7 @@ def test_any_json_value_in_any_field_is_taken_or_refused(place: tuple[str, str],
     try:
         found = protobuf.decode_json(kind, json.dumps({name: value}).encode())
         checks.check_request(kind, found)
-    except (ValueError, RefusalError):
+    except ValueError, RefusalError:
         return
     assert protobuf.decode(kind, protobuf.encode(kind, found)) == {key: one for key, one in found.items() if one != []}
 

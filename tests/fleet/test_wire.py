@@ -86,7 +86,7 @@ def test_no_answers(raw: bytes, message: str) -> None:
 def test_any_bytes_are_an_answer_or_an_error(raw: bytes) -> None:
     try:
         body = answer(raw).read()
-    except (WireError, ConnectionResetError):
+    except WireError, ConnectionResetError:
         return
     assert len(body) <= len(raw)
 

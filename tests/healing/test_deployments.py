@@ -41,7 +41,7 @@ def send(address: str, method: str = "GET", path: str = "/", host: str = HOST) -
         try:
             connection.request(method, path, BODY if method == "POST" else None, {"Host": host})
             (answer := connection.getresponse()).read()
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return Answer(0, time.monotonic() - begun)
     return Answer(answer.status, time.monotonic() - begun)
 

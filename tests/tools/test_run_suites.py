@@ -11,7 +11,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -153,7 +153,7 @@ def test_a_suite_that_is_killed_has_no_result(first_commit: str) -> None:
 
 
 def result(suite: str, ended: int, minutes: float, outcome: str = "passed") -> run_suites.Result:
-    return run_suites.Result(suite, outcome, "", "", datetime(2026, 1, 1, 1, ended, tzinfo=timezone.utc), minutes, 0)
+    return run_suites.Result(suite, outcome, "", "", datetime(2026, 1, 1, 1, ended, tzinfo=UTC), minutes, 0)
 
 
 def test_the_time_of_a_run_counts_lanes_once_and_pauses_not_at_all() -> None:

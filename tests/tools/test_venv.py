@@ -57,6 +57,7 @@ class Checkout:
         (self.root / "tools").mkdir(parents=True)
         (self.root / "requirements").mkdir()
         shutil.copy(ROOT / "tools/venv.sh", self.root / "tools")
+        (self.root / ".python-version").write_text("3.12\n")
         self.lock = self.root / "requirements/dev.txt"
         self.lock.write_text(LOCK)
         self.calls_file = root / "calls"
@@ -66,8 +67,7 @@ class Checkout:
         # a shim that does not run, in front of everything
         self.shims = root / "shims"
         self.shims.mkdir()
-        for version in ("3.13", "3.12"):
-            self.add_python(f"../shims/python{version}", "#!/bin/sh\nexit 127\n")
+        self.add_python("../shims/python3.12", "#!/bin/sh\nexit 127\n")
 
     def add_python(self, name: str, text: str) -> None:
         path = self.bin / name
@@ -155,6 +155,13 @@ def test_half_made_environment_is_made_again(checkout: Checkout) -> None:
     assert not left.exists()
 
 
+def test_environment_of_another_python_is_made_again(checkout: Checkout) -> None:
+    checkout.run()
+    (checkout.root / ".venv/bin/python").write_text(PYTHON.replace('"$3" = 3.12', '"$3" = 3.11'))
+    assert checkout.run().returncode == 0
+    assert checkout.calls == ["venv", "pip", "uv"]
+
+
 def test_moved_checkout_is_made_again(checkout: Checkout) -> None:
     checkout.run()
     moved = checkout.root.with_name("moved")
@@ -188,7 +195,7 @@ def test_no_python_is_one_sentence(checkout: Checkout, tmp_path: Path) -> None:
     )
     assert done.returncode == 1
     assert done.stderr == (
-        "venv: no Python of 3.13 3.12 3.11 found in PATH, /usr/bin, /usr/local/bin or pyenv's versions; install one, "
-        "on Debian 12 with: apt-get install python3 python3-venv\n"
+        "venv: found no python3.12 in PATH, /usr/bin, /usr/local/bin, ~/.local/bin or pyenv's versions; install it, "
+        "for example with: uv python install 3.12\n"
     )
     assert not (checkout.root / ".venv").exists()

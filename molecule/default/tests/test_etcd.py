@@ -162,7 +162,7 @@ def test_http_without_tls_gets_nothing(members: list[Machine], port: int) -> Non
         connection.request("GET", "/health")
         try:
             status = connection.getresponse().status
-        except (http.client.HTTPException, ConnectionError):
+        except http.client.HTTPException, ConnectionError:
             continue
         finally:
             connection.close()

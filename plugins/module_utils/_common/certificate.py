@@ -25,7 +25,7 @@ def read_certificate(path: Path) -> Certificate:
         if "notAfter" not in told:
             return Certificate(str(path), problem=(done.stderr.strip().splitlines() or ["openssl says nothing"])[0])
         since, until = (
-            datetime.datetime.fromtimestamp(ssl.cert_time_to_seconds(told[name]), datetime.timezone.utc)
+            datetime.datetime.fromtimestamp(ssl.cert_time_to_seconds(told[name]), datetime.UTC)
             for name in ("notBefore", "notAfter")
         )
     except (OSError, ValueError, subprocess.TimeoutExpired) as exc:

@@ -115,7 +115,7 @@ def served_certificate(url: str, tls: Tls, seconds: float) -> Certificate | None
         with plain, context.wrap_socket(plain, server_hostname=parts.hostname) as secure:
             shown = secure.getpeercert() or {}
         since, until = (
-            datetime.datetime.fromtimestamp(ssl.cert_time_to_seconds(str(shown[name])), datetime.timezone.utc)
+            datetime.datetime.fromtimestamp(ssl.cert_time_to_seconds(str(shown[name])), datetime.UTC)
             for name in ("notBefore", "notAfter")
         )
     except (OSError, ValueError, KeyError) as error:

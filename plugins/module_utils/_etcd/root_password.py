@@ -73,7 +73,7 @@ def _issue(signer: Signer | None, name: str, signs: bool) -> tuple[bytes, t.Any,
     key, key_pem = pki.new_key()
     wanted = pki.Wanted(name, AUTHORITY, name, frozenset(), frozenset({"clientAuth"}), signs=signs)
     authority = (pki.load_bundle(signer.pem, "the CA")[0], signer.key) if signer else (None, key)
-    now = datetime.datetime.now(datetime.timezone.utc)
+    now = datetime.datetime.now(datetime.UTC)
     return pki.issue_as_wanted(authority, wanted, key.public_key(), (now, now + LIFETIME)), key, key_pem
 
 

@@ -136,7 +136,7 @@ def parse_time(text: str) -> datetime.datetime | None:
     if not text:
         return None
     try:
-        return datetime.datetime.strptime(text, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=datetime.timezone.utc)
+        return datetime.datetime.strptime(text, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=datetime.UTC)
     except ValueError:
         raise PkiError(f"reissue_before is {text!r}: give a time in UTC such as 2026-11-23T18:00:00Z") from None
 
@@ -189,14 +189,14 @@ def valid_from(certificate: x509.Certificate) -> datetime.datetime:
     """Return the start of validity, with time zone, on every version of cryptography."""
     if hasattr(certificate, "not_valid_before_utc"):  # since 42; the other name warns there
         return certificate.not_valid_before_utc
-    return certificate.not_valid_before.replace(tzinfo=datetime.timezone.utc)
+    return certificate.not_valid_before.replace(tzinfo=datetime.UTC)
 
 
 def valid_until(certificate: x509.Certificate) -> datetime.datetime:
     """Return the end of validity, with time zone, on every version of cryptography."""
     if hasattr(certificate, "not_valid_after_utc"):
         return certificate.not_valid_after_utc
-    return certificate.not_valid_after.replace(tzinfo=datetime.timezone.utc)
+    return certificate.not_valid_after.replace(tzinfo=datetime.UTC)
 
 
 def is_authority(certificate: x509.Certificate) -> bool:

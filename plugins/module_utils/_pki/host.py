@@ -409,7 +409,7 @@ def keep(params: t.Mapping[str, t.Any], check_mode: bool) -> tuple[dict[str, t.A
         Pair(store, options, params["signed"].get(options["name"]), new_keys) for options in params["certificates"]
     ]
     _refuse_contradictions(params)
-    now = datetime.datetime.now(datetime.timezone.utc)
+    now = datetime.datetime.now(datetime.UTC)
     reissue_before = _pki.parse_time(params["reissue_before"])
     requests: list[dict[str, t.Any]] = []
     installed: dict[str, dict[str, str]] = {}

@@ -200,7 +200,7 @@ def say(what: object) -> None:
 
 def main(arguments: t.Sequence[str]) -> int:
     """Return the exit status."""
-    now = datetime.datetime.now(datetime.timezone.utc)
+    now = datetime.datetime.now(datetime.UTC)
     with open(arguments[0], encoding="utf-8") as file:
         settings = Settings(**json.load(file))
     if "--issue" in arguments:

@@ -277,7 +277,7 @@ def plan_status(
     """
     there = cluster.playing
     others = set(cluster.group(first.values["fleet_group"])) - set(gathered)
-    moment = datetime.datetime.now(datetime.timezone.utc).timestamp() if now is None else now
+    moment = datetime.datetime.now(datetime.UTC).timestamp() if now is None else now
     by_id = {machine["id"]: machine for machine in machines.get("machines") or []}
     hosts = [_host(name, gathered[name], name in there, by_id) for name in gathered]
     names = {str(looked_at(gathered[name]).get("machine_id")): name for name in gathered}
@@ -313,5 +313,5 @@ def plan_status(
         hosts=hosts,
         units=judged,
         links=links,
-        time=f"{datetime.datetime.fromtimestamp(moment, datetime.timezone.utc):%Y-%m-%d %H:%M} UTC",
+        time=f"{datetime.datetime.fromtimestamp(moment, datetime.UTC):%Y-%m-%d %H:%M} UTC",
     )

@@ -354,7 +354,7 @@ class Cluster(RuleBasedStateMachine):
                     break
                 leader.engine._enter(event)
             leader.at = min(self.server.revision, leader.at + most)
-        except (LeaseLost, e.Compacted):
+        except LeaseLost, e.Compacted:
             leader.leading = False
 
     def engine_decides(self, number: int, lose: bool) -> None:

@@ -238,7 +238,7 @@ async def port() -> AsyncIterator[int]:
 async def is_answered(port: int, source: str, send: Any = dns.asyncquery.tcp) -> bool:
     try:
         response = await send(dns.message.make_query("api", "A"), "127.0.0.1", 20, port, source)
-    except (EOFError, ConnectionError):
+    except EOFError, ConnectionError:
         return False
     return summary(response) == ["NOERROR", "10.67.1.1"]
 

@@ -119,7 +119,7 @@ def test_an_authority_may_sign_and_nothing_else(run, folder):
     assert (basic.critical, basic.value.ca, basic.value.path_length) == (True, True, 1)
     usage = authority.extensions.get_extension_for_class(x509.KeyUsage).value
     assert (usage.key_cert_sign, usage.crl_sign, usage.digital_signature) == (True, True, False)
-    now = datetime.datetime.now(datetime.timezone.utc)
+    now = datetime.datetime.now(datetime.UTC)
     assert datetime.timedelta(hours=23) < now - _pki.valid_from(authority) < datetime.timedelta(hours=25)
     assert datetime.timedelta(days=99) < _pki.valid_until(authority) - now <= datetime.timedelta(days=100)
 
@@ -148,7 +148,7 @@ def test_a_certificate_is_what_its_host_asked_for(run, folder):
     result = run(requests=requests, days=200)
     assert (result["changed"], set(result["signed"])) == (True, {"core-01"})
     signed = x509.load_pem_x509_certificate(result["signed"]["core-01"]["etcd-client"].encode())
-    now = datetime.datetime.now(datetime.timezone.utc)
+    now = datetime.datetime.now(datetime.UTC)
     assert _pki.faults([signed], WANTED, key, certificate(folder / "etcd-client-ca.crt"), now, 198) == []
     assert _pki.valid_until(signed) - _pki.valid_from(signed) <= datetime.timedelta(days=200, minutes=1)
 

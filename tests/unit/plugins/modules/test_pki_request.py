@@ -22,7 +22,7 @@ from cryptography.x509.oid import NameOID
 
 pytestmark = pytest.mark.root
 
-NOW = datetime.datetime.now(datetime.timezone.utc)
+NOW = datetime.datetime.now(datetime.UTC)
 DAY = datetime.timedelta(days=1)
 SANS = ["192.0.2.11", "::1", "Core-01.example"]
 

@@ -15,7 +15,7 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import chec
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.cluster import Member, Status, View
 from ansible_collections.flotilla.cluster.plugins.module_utils._http_errors import OptionError
 
-NOW = datetime.datetime(2026, 11, 23, 12, tzinfo=datetime.timezone.utc)
+NOW = datetime.datetime(2026, 11, 23, 12, tzinfo=datetime.UTC)
 LIMITS = limits.Limits(certificate_days=21, authority_days=90, quota=0.8, disk=0.85)
 GIB = 1 << 30
 

@@ -14,7 +14,7 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certi
 from ansible_collections.flotilla.cluster.plugins.module_utils._pki import renewal
 from cryptography import x509
 
-NOW = datetime.datetime.now(datetime.timezone.utc)
+NOW = datetime.datetime.now(datetime.UTC)
 DAY = datetime.timedelta(days=1)
 SANS = frozenset({"192.0.2.12", "core-02"})
 WANTED = pki.Wanted("etcd-client", "ca", "", SANS, frozenset({"clientAuth"}))
