@@ -14,16 +14,14 @@ import os
 import re
 import time
 from collections.abc import Generator
-from typing import TypeVar
 
 import pytest
-
-Report = TypeVar("Report", pytest.TestReport, pytest.CollectReport)
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "fresh(read_only): needs hosts that no test has changed (support/shared.py)")
     config.addinivalue_line("markers", "destructive: no test can use its hosts afterwards (support/shared.py)")
+    config.addinivalue_line("markers", "core: the main road of a suite on hosts, for make test-core")
 
 
 @pytest.hookimpl(trylast=True)
@@ -73,7 +71,7 @@ def _keep_logs(item: pytest.Item, report: pytest.TestReport) -> None:
     report.sections.append(("kept", f"the hosts' logs are in {folder}"))
 
 
-def _failed_if_skipped(report: Report) -> Report:
+def _failed_if_skipped[Report: (pytest.TestReport, pytest.CollectReport)](report: Report) -> Report:
     """A run that ends with status 0 must have tested all that it was asked to."""
     if report.skipped and isinstance(report.longrepr, tuple):
         report.outcome = "failed"
