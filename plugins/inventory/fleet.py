@@ -69,8 +69,10 @@ def host_names(machines: t.Sequence[Machine], name_from: str) -> list[str]:
     if name_from == "primary_ip":
         return addresses
     names = [machine.metadata.get(name_from, "") for machine in machines]
-    pairs = [name for name, _address in set(zip(names, addresses))]
-    return [name if name and pairs.count(name) == 1 else machine.id for name, machine in zip(names, machines)]
+    pairs = [name for name, _address in set(zip(names, addresses, strict=True))]
+    return [
+        name if name and pairs.count(name) == 1 else machine.id for name, machine in zip(names, machines, strict=True)
+    ]
 
 
 def group_names(machine: Machine, prefix: str) -> list[str]:
@@ -93,7 +95,7 @@ class InventoryModule(ConstructedInventory):
         except ClusterError as error:
             raise AnsibleParserError(str(error)) from error
         all_of_them = inventory.add_group(option("machines_group"))
-        for name, machine in zip(host_names(machines, option("name_from")), machines):
+        for name, machine in zip(host_names(machines, option("name_from")), machines, strict=True):
             # a machine says what its metadata are: they are data, never templates
             inventory.add_host(name, group=all_of_them)
             for group in group_names(machine, option("prefix")):

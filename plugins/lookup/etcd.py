@@ -71,7 +71,7 @@ class LookupModule(EtcdLookup):
         stored, _revision = client.read_keys(list(dict.fromkeys(keys)))
         missing = option("missing")
         values: list[str | None] = []
-        for term, key in zip(terms, keys):
+        for term, key in zip(terms, keys, strict=True):
             kv = stored[key]
             if kv is not None:
                 values.append(readable(kv, option("base64")))

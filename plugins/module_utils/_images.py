@@ -233,7 +233,9 @@ def _manifest_of_containerd(members: _Members, entry: t.Any) -> str:
         "schemaVersion": 2,
         "mediaType": "application/vnd.docker.distribution.manifest.v2+json",
         "config": described("container.image.v1+json", _digest(config), len(config)),
-        "layers": [described("image.rootfs.diff.tar", digest, size) for digest, size in zip(digests, sizes)],
+        "layers": [
+            described("image.rootfs.diff.tar", digest, size) for digest, size in zip(digests, sizes, strict=True)
+        ],
     }
     return _digest(json.dumps(manifest, separators=(",", ":")).encode())
 

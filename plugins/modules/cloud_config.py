@@ -409,7 +409,7 @@ def render_many(module: AnsibleModule, request: cloud.Request) -> dict[str, t.An
     result: dict[str, t.Any] = {"findings": [one._asdict() for one in findings], "machines": {}, "files_changed": []}
     differences: list[dict[str, str]] = []
     plans = write(module, ((rendered, own, machine["dest"]) for machine, own, rendered in done))
-    for (machine, own, rendered), plan in zip(done, plans):
+    for (machine, own, rendered), plan in zip(done, plans, strict=True):
         told = cloud.described(rendered, own, secret=True)
         kept = {key: told[key] for key in ("digest", "encoding", "size", "boot_arguments")}
         result["machines"][machine["name"]] = {"changed": bool(plan.paths), **kept}

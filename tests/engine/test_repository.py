@@ -36,7 +36,7 @@ def serve(lab: Lab) -> None:
         lab,
         f"cat >/root/repository.sh <<'END'\n{script}END\nsh /root/repository.sh {FOLDER} {SUITE} stable {OLD} {NEW}",
     )
-    for name, digits in zip(("key", "stranger"), said.split()[-2:]):
+    for name, digits in zip(("key", "stranger"), said.split()[-2:], strict=True):
         (lab.folder / f"{name}.fingerprint").write_text(digits)
         (lab.folder / f"{name}.asc").write_text(lab.on(lab.hosts[0], f"cat {FOLDER}/{name}.asc"))
     says(

@@ -59,7 +59,7 @@ def test_the_table_of_options_is_what_the_program_knows(minor: str, tmp_path: Pa
 
     flags = {flag: span for span, names in versions.FLAGS.items() for flag in names.split()}
     with ThreadPoolExecutor(2) as pool:
-        told = dict(zip(flags, pool.map(known, flags)))
+        told = dict(zip(flags, pool.map(known, flags), strict=True))
     assert told == {flag: since <= minor <= until for flag, (since, until) in flags.items()}
 
 

@@ -281,7 +281,7 @@ class EtcdClient:
         for batch in cut(keys, operation_bytes):
             result = self.txn([], [request_range(key) for key in batch])
             revision = revision or result.revision
-            for key, answer in zip(batch, result.ranges):
+            for key, answer in zip(batch, result.ranges, strict=True):
                 kvs[key] = answer.kvs[0] if answer.kvs else None
         return kvs, revision
 
@@ -307,7 +307,7 @@ class EtcdClient:
             raise answer.wrong("responses", f"{len(expected)} of them, not {len(responses)}")
         ranges = tuple(
             _range_result(response.object("response_range"))
-            for operation, response in zip(expected, responses)
+            for operation, response in zip(expected, responses, strict=True)
             if "request_range" in operation
         )
         return TxnResult(succeeded, answer.object("header").integer("revision"), ranges)

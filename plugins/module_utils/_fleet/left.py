@@ -58,12 +58,12 @@ def read_left(client: EtcdClient, machines: t.Iterable[str], prefix: str, names:
     below = normal_prefix(prefix)
     present, *kept = (
         [kv.key.decode("utf-8", "surrogateescape")[len(below + kind) :] for kv in answer.kvs]
-        for kind, answer in zip(KINDS, client.txn([], [_all(below + kind) for kind in KINDS]).ranges)
+        for kind, answer in zip(KINDS, client.txn([], [_all(below + kind) for kind in KINDS]).ranges, strict=True)
     )
     stay = {*machines, *present}
     keys = {
         kind + rest: machine
-        for kind, rests in zip(KINDS[1:], kept)
+        for kind, rests in zip(KINDS[1:], kept, strict=True)
         for rest in rests
         if is_machine_id(machine := rest.partition("/")[0]) and machine not in stay
     }

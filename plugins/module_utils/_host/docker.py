@@ -11,6 +11,7 @@ that does not run is judged too, and none is started.
 from __future__ import annotations
 
 import http.client
+import itertools
 import json
 import os
 import re
@@ -58,7 +59,7 @@ def without_secrets(settings: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
 def parse_flags(words: t.Sequence[str]) -> dict[str, str]:
     """Long options of a command line, "true" for those without a value."""
     flags: dict[str, str] = {}
-    for word, following in zip(words, [*words[1:], "--"]):
+    for word, following in itertools.zip_longest(words, words[1:], fillvalue="--"):
         if word.startswith("--"):
             name, equals, value = word[2:].partition("=")
             flags[name] = value if equals else "true" if following.startswith("-") else following

@@ -33,7 +33,7 @@ def parse_units(names: t.Sequence[str], text: str, now_wall: float, now_monotoni
     Monotonic times become wall clock, to be compared with the times of files.
     """
     units: dict[str, UnitState] = {}
-    for name, block in zip(names, text.strip("\n").split("\n\n")):
+    for name, block in zip(names, text.strip("\n").split("\n\n"), strict=False):
         values = dict(line.split("=", 1) for line in block.splitlines() if "=" in line)
         started = int(values.get("ExecMainStartTimestampMonotonic") or 0) or int(
             values.get("ActiveEnterTimestampMonotonic") or 0
@@ -77,7 +77,7 @@ def _changed_on_disk(names: t.Sequence[str]) -> set[str]:
     loaded = time.time() - ago
     blocks = _show("FragmentPath,DropInPaths", names).strip("\n").split("\n\n")
     changed = set()
-    for name, block in zip(names, blocks):
+    for name, block in zip(names, blocks, strict=False):
         paths = [path for line in block.splitlines() for path in line.partition("=")[2].split()]
         folders = [folder for folder in (f"{place}{name}.d" for place in UNIT_FOLDERS) if os.path.isdir(folder)]
         if any(not os.path.exists(path) or os.stat(path).st_ctime > loaded for path in [*paths, *folders]):

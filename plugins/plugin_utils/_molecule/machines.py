@@ -100,7 +100,7 @@ class Container:
         self.shell("until systemctl is-active --quiet basic.target 2>/dev/null; do sleep 0.2; done", BOOT_SECONDS)
 
 
-Machine = t.Union[LocalHost, Container]
+Machine = LocalHost | Container
 
 
 def machine_of(name: str, variables: Values) -> Machine:

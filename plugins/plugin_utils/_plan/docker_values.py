@@ -100,7 +100,7 @@ def registry_problems(registries: t.Sequence[t.Mapping[str, t.Any]]) -> t.Iterat
     names = [str(registry.get("name") or "") for registry in registries]
     for name in sorted({name for name in names if names.count(name) > 1}):
         yield f"docker_registries has {name!r} more than once: keep one entry"
-    for name, registry in zip(names, registries):
+    for name, registry in zip(names, registries, strict=True):
         if not REGISTRY.match(name):
             yield (
                 f"docker_registries has the name {name!r}: give it as it appears in image names, such as"

@@ -32,7 +32,7 @@ _ADMIT = (
     f' nft "$2" && printf "%s\\n" "$1" "$2" | tee -a {RULES}'
 )
 
-Network = t.Union[ipaddress.IPv4Network, ipaddress.IPv6Network]
+Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
 @dataclasses.dataclass(frozen=True)

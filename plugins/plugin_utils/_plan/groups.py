@@ -37,7 +37,7 @@ def plan_groups(
     :arg required: the variables of which at least one must name a group with a host in the play
     """
     meant = {item["key"]: item["value"] for item in named}
-    used = dict(zip(meant, cluster.pattern))
+    used = dict(zip(meant, cluster.pattern, strict=False))
     found = {name for group in used.values() for name in cluster.group(group)}
     strangers = (found & {*cluster.playing}) - {name for group in meant.values() for name in cluster.group(group)}
     # the play would skip hosts of the cluster, or give others its certificates

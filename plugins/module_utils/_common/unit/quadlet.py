@@ -377,7 +377,7 @@ def services(output: str) -> dict[str, tuple[str, str]]:
     """
     made = {}
     parts = re.split(r"^---(\S+)---\n", output, flags=re.MULTILINE)
-    for name, text in zip(parts[1::2], parts[2::2]):
+    for name, text in zip(parts[1::2], parts[2::2], strict=True):
         match = re.search(r"^SourcePath=.*/([^/\n]+)\n", text, re.MULTILINE)
         if match:
             made[match[1]] = (name, text.replace(match[0], ""))

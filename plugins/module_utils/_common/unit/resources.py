@@ -11,6 +11,7 @@ same file is ``flotilla/unit/resources.py`` on the hosts, so it uses the standar
 
 from __future__ import annotations
 
+import itertools
 import posixpath
 import re
 import shlex
@@ -107,7 +108,7 @@ def _arguments(name: str, options: Options) -> Iterator[tuple[str, str]]:
         for word in (_words(value) if key in ("Mount", "Secret") else [value.strip('"')])
     ]
     words = [word for value in values_of(options, section, "PodmanArgs") for word in _words(value)]
-    for word, following in zip(words, [*words[1:], ""]):
+    for word, following in itertools.zip_longest(words, words[1:], fillvalue=""):
         if match := re.fullmatch(r"(?:--([\w-]+)|-[dit]*([pv]))=?(.*)", word):
             flag = match[1] or match[2]
             pairs.append((_SYNONYMS.get(flag, flag), match[3] or following))

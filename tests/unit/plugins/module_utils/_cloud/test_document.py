@@ -204,7 +204,9 @@ def test_bytes_and_large_texts_are_packed():
     config = {
         "write_files": [{"path": "/a", "content": content, "encoding": "b64"}, {"path": "/b", "content": "x" * 9000}]
     }
-    for entry, expected in zip(user_data(config, addresses={})["write_files"], (bytes(range(256)), b"x" * 9000)):
+    for entry, expected in zip(
+        user_data(config, addresses={})["write_files"], (bytes(range(256)), b"x" * 9000), strict=True
+    ):
         assert entry["encoding"] == "gz+b64"
         assert gzip.decompress(base64.b64decode(entry["content"])) == expected
     assert ignition_file(json.loads(render(config, "ignition").documents["config.ign"]), "/b") == "x" * 9000

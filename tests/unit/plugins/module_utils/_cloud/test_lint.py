@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import gzip
+import itertools
 import json
 
 import pytest
@@ -285,13 +286,13 @@ def test_what_is_no_document_is_one_finding(text, rule, line, words):
 
 def test_a_bomb_of_aliases_is_refused():
     lines = ["a: &a [x, x, x, x, x, x, x, x, x, x]"]
-    lines += [f"{new}: &{new} [{', '.join([f'*{old}'] * 10)}]" for old, new in zip("abcdefgh", "bcdefghi")]
+    lines += [f"{new}: &{new} [{', '.join([f'*{old}'] * 10)}]" for old, new in itertools.pairwise("abcdefghi")]
     assert [one.rule for one in check("#cloud-config\n" + "\n".join(lines)).findings] == ["limit"]
 
 
 def test_a_bomb_of_merges_is_refused():
     lines = ["users:", "- &a {name: x}"]
-    lines += [f"- &{new} {{<<: [{', '.join([f'*{old}'] * 10)}]}}" for old, new in zip("abcdefgh", "bcdefghi")]
+    lines += [f"- &{new} {{<<: [{', '.join([f'*{old}'] * 10)}]}}" for old, new in itertools.pairwise("abcdefghi")]
     assert [one.rule for one in check("#cloud-config\n" + "\n".join(lines)).findings] == ["limit"]
 
 

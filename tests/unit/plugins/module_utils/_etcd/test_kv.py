@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import base64
+import itertools
 import typing as t
 
 import hypothesis
@@ -34,7 +35,7 @@ def test_transactions_keep_order_and_bounds(sizes):
         assert 0 < len(batch) <= 128
         assert len(batch) == 1 or sum(batch) <= 1_400_000
     # and none is cut too early
-    for left, right in zip(batches, batches[1:]):
+    for left, right in itertools.pairwise(batches):
         assert len(left) == 128 or sum(left) + right[0] > 1_400_000
 
 

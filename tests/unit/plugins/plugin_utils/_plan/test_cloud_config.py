@@ -244,7 +244,7 @@ def test_all_that_is_wrong_with_a_member_comes_at_once():
     )
     problems = cloud_config.plan_cloud_config(one, hosts, Memory()).problems
     assert len(problems) == len(sentences)
-    assert all(problem.startswith(sentence) for problem, sentence in zip(problems, sentences))
+    assert all(problem.startswith(sentence) for problem, sentence in zip(problems, sentences, strict=True))
     live = host(beside="cloud_config", cloud_config_member=True, cloud_config_media="live")
     (problem,) = cloud_config.plan_cloud_config(live, cluster(live), Memory()).problems
     assert problem.startswith("cloud_config_member is for documents")

@@ -57,7 +57,7 @@ def recovery(there, survivor="core-02", confirm="flotilla", **more):
 
 
 def replacement(running, name="core-02", data=True):
-    by_host = dict(zip(NAMES, MEMBERS))
+    by_host = dict(zip(NAMES, MEMBERS, strict=True))
     return decided(
         etcd_replace.plan_etcd_replace,
         variables={"etcd_replace_host": name},
@@ -161,7 +161,7 @@ def test_a_restore_is_refused():
 
 def test_findings_name_their_host_and_one_that_did_not_answer():
     results = [{"findings": []}, {"unreachable": True}, {"findings": ["full"]}]
-    gathered = {name: {"__etcd_seen": result} for name, result in zip(NAMES, results)}
+    gathered = {name: {"__etcd_seen": result} for name, result in zip(NAMES, results, strict=True)}
     plan = decided(
         etcd_check.plan_etcd_check, ["core-01", "core-03"], gathered=gathered, etcd={"findings": ["no leader"]}
     )

@@ -101,7 +101,7 @@ def test_what_cannot_work_is_refused(given, problem):
 def test_a_transport_without_authentication_raises_a_warning(scheme, secrets, risks):
     warnings = planned(f"{scheme}://git.example/shop.git", secrets=secrets).warnings
     assert len(warnings) == len(risks)
-    assert all(risk in warning for risk, warning in zip(risks, warnings))
+    assert all(risk in warning for risk, warning in zip(risks, warnings, strict=True))
 
 
 def test_a_rollback_changes_the_settings_so_that_the_refused_commit_is_tried_again():

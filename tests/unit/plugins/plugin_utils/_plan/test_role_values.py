@@ -25,7 +25,7 @@ OPEN_KEY, LOCKED_KEY = (
 def of_pki(keys: t.Sequence[str] = (), **variables: t.Any) -> list[str]:
     """What role pki says of a host with these variables, and with these keys on the controller."""
     names = ("etcd-peer-ca", "etcd-client-ca")
-    disk = Memory(**{f"__srv__.pki__flotilla__{name}.key": key for name, key in zip(names, keys)})
+    disk = Memory(**{f"__srv__.pki__flotilla__{name}.key": key for name, key in zip(names, keys, strict=False)})
     one = host(**{f"pki_{name}": value for name, value in variables.items()})
     return pki.plan_pki(one, cluster(one), disk, {}).problems
 
