@@ -9,8 +9,6 @@ extracts from modules, plugins and roles. A dead link or anchor within the site 
 are not followed, so that the build needs no network.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -9,8 +9,6 @@ and resolver. etcd is the pinned release, built with Go. The same locks give the
 packages of this machine's archives, and etcd's modules.
 """
 
-from __future__ import annotations
-
 import argparse
 import dataclasses
 import functools

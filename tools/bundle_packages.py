@@ -4,8 +4,6 @@
 
 """The Debian packages of the bundle: pinning them in requirements/, and getting just those. All raise HostsError."""
 
-from __future__ import annotations
-
 import contextlib
 import email
 import hashlib

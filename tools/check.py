@@ -8,8 +8,6 @@ Changed is what differs from the commit at which this branch left main, uncommit
 does, it is the last commit. Tests are chosen by tools/dependencies.py.
 """
 
-from __future__ import annotations
-
 import argparse
 import fnmatch
 import os

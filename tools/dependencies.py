@@ -8,8 +8,6 @@ A file depends on what it imports, and a test on each conftest.py whose fixtures
 rather than imported are found by their names in string literals; see ``_names``.
 """
 
-from __future__ import annotations
-
 import fnmatch
 import os
 import re

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What .venv/bin/flotilla runs: the command from this checkout, by default for the cluster of "make up"."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

@@ -8,8 +8,6 @@ It folds changelogs/fragments/ into the changelog's entry for the version, which
 CHANGELOG.md. For a new version it first sets the version of the collection and of fleet.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import subprocess

@@ -9,8 +9,6 @@ unit tests, a PATH without the shims of a version manager, and a stand-in for th
 can be installed with pip, and nothing else can be reached.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import fcntl

@@ -10,8 +10,6 @@ failed is not repeated until the code changes or ``--again`` begins a new run.
 Exit status: 0 when every suite has passed on this code, 1 when one failed, 2 for bad input, 130 when interrupted.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import csv

@@ -7,8 +7,6 @@ The play is left out when the cluster is as the last successful one left it: sam
 switched on since, and fleet shows every machine.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import json

@@ -5,8 +5,6 @@
 of fleetctl, and what becomes of the keys of compose files. It also writes the keys of services into their role's
 specification, and keeps the folder of certificates current."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import re

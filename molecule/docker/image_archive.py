@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """An OCI layout with one image, compressed, which an older docker does not load by itself: image_archive.py FILE."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A user without root or ssh, who has a key for one application, on machines with docker and podman."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator

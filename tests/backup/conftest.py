@@ -4,8 +4,6 @@
 
 """The fixtures of the tests of backups and clones."""
 
-from __future__ import annotations
-
 import pytest
 from compose import images
 from support.backup_server import server  # noqa: F401

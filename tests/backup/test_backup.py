@@ -4,8 +4,6 @@
 
 """Backups and restores of a whole application with PostgreSQL under load. BACKUP_MB says how large that is."""
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -4,8 +4,6 @@
 
 """Clones of an application with PostgreSQL under writes, and verifications of its copies."""
 
-from __future__ import annotations
-
 import json
 import urllib.request
 

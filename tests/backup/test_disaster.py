@@ -4,8 +4,6 @@
 
 """All machines are lost. The cluster's secrets, a snapshot of etcd and the backups are left."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

@@ -4,8 +4,6 @@
 
 """Bad input and broken repositories cost no row; and backups of all kinds of data, with real machines and restic."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import shutil

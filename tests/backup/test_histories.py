@@ -8,8 +8,6 @@ Each event happens once, in an order that ``TEST_SEED`` draws. ``tests/fleet/tes
 histories, with dictionaries for disks.
 """
 
-from __future__ import annotations
-
 import random
 
 from support.backup_server import Server

@@ -4,8 +4,6 @@
 
 """Restores of a part of the data, with a migration that fails, and with machines that are lost meanwhile."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 from support.backup_server import Server

@@ -7,8 +7,6 @@ Each has three hosts of its own, and they take turns. A play of two pings shows 
 module calls. With HOSTS=30 both plays run on that many hosts as well.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -4,8 +4,6 @@
 
 """site.yml on three hosts with the bundle, beside three with packages from apt's cache: ``make bench-bundle``."""
 
-from __future__ import annotations
-
 import statistics
 import sys
 

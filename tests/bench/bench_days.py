@@ -7,8 +7,6 @@
 compose and journalctl run on the replica's machine, and are timed there.
 """
 
-from __future__ import annotations
-
 import argparse
 import base64
 import json

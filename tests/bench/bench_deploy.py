@@ -8,8 +8,6 @@ switched off (Swarm refuses to run with it), a Swarm of three managers. Both are
 hosts have, and both lose a machine that leads nothing; what counts is when docker shows the containers as running.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import math

@@ -10,8 +10,6 @@ with the same certificates and data, in turns. What ``make test-etcd`` measured 
 Absolute times say little on a shared machine: read the ratios.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

@@ -8,8 +8,6 @@ all of them, takes the power from one that leads neither fleet nor etcd, and rea
 when its units became active there: all hosts have one clock, as they share a kernel.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

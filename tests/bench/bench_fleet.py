@@ -8,8 +8,6 @@ is built here with Go. Each is given the same units through its HTTP API; where 
 upstream took on hosts of this kind before stands in its column.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import sys

@@ -7,8 +7,6 @@
 LOAD_MINUTES is how long thirty busy processes run on the hosts (60).
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys

@@ -7,8 +7,6 @@ Three services of which one is published, with their image on all three machines
 cluster, over ssh; docker compose is timed on its machine. The two take turns.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import statistics

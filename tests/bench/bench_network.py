@@ -6,8 +6,6 @@
 Each of the two has three hosts of its own, and they take turns.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import statistics

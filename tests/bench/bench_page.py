@@ -9,8 +9,6 @@ those of the page. Everything shares this machine, the browser too.
     .venv/bin/python tests/bench/bench_page.py --machines 300 --units 3000
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

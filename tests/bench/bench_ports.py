@@ -6,8 +6,6 @@
 wrk on this computer asks nginx on the first of three hosts. Each commit has hosts of its own, and they take turns.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -7,8 +7,6 @@ Three hosts run containers of role service and lose their power. Then the first 
 enabled, and nothing else of the cluster. The three share the processors that the one has for itself.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -7,8 +7,6 @@ Each side has three fresh hosts with Debian 13 and an image that they have. What
 which ends when all units are active.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable

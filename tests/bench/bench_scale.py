@@ -9,8 +9,6 @@ What an agent would have to read is counted: its own assignments and nothing els
     .venv/bin/python tests/bench/bench_scale.py --machines 1000 --units 10000
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -7,8 +7,6 @@ Three hosts as playbooks/site.yml leaves them. A client asks one replica every 5
 20 s to pull. Ten replicas get another password, and another image tag beside it.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import math

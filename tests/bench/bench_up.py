@@ -8,8 +8,6 @@ hosts have the packages as files in apt's cache, or installed. Absolute times sa
 ratios, and what others used of the processors meanwhile.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from dataclasses import asdict

@@ -7,8 +7,6 @@
 Clones and the failover are also measured with 4 GB. The lines of figures are printed as they come.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

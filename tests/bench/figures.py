@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What the benchmarks compute from what they saw: pure, so that tests reach it without a host."""
 
-from __future__ import annotations
-
 import re
 import statistics
 from collections.abc import Collection, Iterable, Mapping, Sequence

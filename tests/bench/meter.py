@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What commands cost on the hosts of a ``Lab``, and what else all benchmarks share."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

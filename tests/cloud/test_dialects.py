@@ -7,8 +7,6 @@ Debian's package ignition is CoreOS's own program: its engine fills a root file 
 and that system is booted.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A running host is brought to a description, to another one, and through a boot."""
 
-from __future__ import annotations
-
 import copy
 import json
 from collections.abc import Iterator

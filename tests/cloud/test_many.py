@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Documents of a thousand machines, by the play that a user writes. What it took is printed."""
 
-from __future__ import annotations
-
 import json
 import resource
 import time

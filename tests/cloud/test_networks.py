@@ -6,8 +6,6 @@
 Each case runs in namespaces of its own, on a copy-on-write view of this machine into which the programs are unpacked.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

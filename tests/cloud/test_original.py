@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Ours beside CoreOS's own agent and validator, which are built here: the same files, and no finding less."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

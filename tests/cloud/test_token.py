@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The discovery token that documents of members share, while their cluster is made, grows, and is there."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

@@ -6,8 +6,6 @@
 All share one layer with the real programs and one with ``rootfs/``; an image is no more than its configuration.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

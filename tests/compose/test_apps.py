@@ -7,8 +7,6 @@ Each comes up, is not touched by a second run, and is updated with its data; the
 get it back, and are removed.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Stand-ins for the oddest needs in docs/compose-applications.md, on a machine with docker and one with podman."""
 
-from __future__ import annotations
-
 import json
 import socketserver
 import threading

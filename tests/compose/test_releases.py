@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """``flotilla up`` on three machines, of which one has podman: built images, files, shared namespaces, the watch."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

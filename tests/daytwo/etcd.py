@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What the tests of etcd's maintenance share: a playbook for etcd alone, its releases, and writes during a play."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import time

@@ -6,8 +6,6 @@
 Part of make test-etcd, as root: three hosts with etcd, docker and fleet, as site.yml makes them.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import re

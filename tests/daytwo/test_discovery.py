@@ -6,8 +6,6 @@
 Part of make test-etcd, as root: three members, and a host that runs the service.
 """
 
-from __future__ import annotations
-
 import re
 import urllib.error
 import urllib.request

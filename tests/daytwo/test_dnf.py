@@ -8,8 +8,6 @@ and has Debian's dnf and rpm with a repository of empty packages. The programs a
 roles ask for and how, not that a cluster runs on Fedora.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

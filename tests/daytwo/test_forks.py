@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """More hosts than Ansible works for at a time, as from the sixth on with its defaults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -6,8 +6,6 @@
 Part of make test-etcd, as root: three hosts with Debian's etcd, docker and fleet.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

@@ -7,8 +7,6 @@ Part of make test-etcd, as root: three hosts with etcd alone. TEST_SEED and DAYT
 give other moments, or more.
 """
 
-from __future__ import annotations
-
 import os
 import random
 from collections.abc import Callable, Iterator

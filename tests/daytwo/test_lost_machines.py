@@ -6,8 +6,6 @@
 Part of make test-etcd, as root.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

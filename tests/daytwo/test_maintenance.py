@@ -7,8 +7,6 @@ Part of make test-etcd, as root: three machines, as site.yml makes them with no 
 same playbooks on an etcd without users.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

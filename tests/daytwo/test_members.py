@@ -6,8 +6,6 @@
 Part of make test-etcd, as root: three members, of which the first is a machine.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

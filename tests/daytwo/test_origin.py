@@ -6,8 +6,6 @@
 Part of make test-etcd, as root: one host, and a mirror on the controller's loopback.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from pathlib import Path

@@ -6,8 +6,6 @@
 Part of make test-etcd, as root: three hosts with etcd, docker and fleet, whose window is always open.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from itertools import pairwise

@@ -7,8 +7,6 @@ Part of make test-etcd, as root: three members of etcd, and a machine that has t
 run fast, are in tests/soak.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

@@ -7,8 +7,6 @@
 Part of make test-etcd, as root. Each test begins and ends with a controller that has the cluster's secrets.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

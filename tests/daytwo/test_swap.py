@@ -6,8 +6,6 @@
 Part of make test-etcd, as root: four hosts with etcd, docker and fleet.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

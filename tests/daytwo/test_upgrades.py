@@ -6,8 +6,6 @@
 Part of make test-etcd, as root. Releases are built from etcd's Go modules.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from daytwo.etcd import assert_whole, under_load, use_release

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What the tests of compose files share."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

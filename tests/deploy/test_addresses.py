@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Which addresses ``up`` tries from where, and what it says of each outcome."""
 
-from __future__ import annotations
-
 import typing as t
 from collections.abc import Callable
 from dataclasses import replace

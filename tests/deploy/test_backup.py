@@ -4,8 +4,6 @@
 
 """The keys backup, dump and verify, from a compose file to the plan."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

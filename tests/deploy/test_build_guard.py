@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What a machine takes of a deployer's build."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 from dataclasses import replace

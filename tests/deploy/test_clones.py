@@ -4,8 +4,6 @@
 
 """A clone shares nothing with its source, whatever its compose file names."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

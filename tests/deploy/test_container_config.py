@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """From options of ``docker run`` to a replica's spec, and from that to the request that creates its container."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import shlex

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Plans in which an entry or a port leads around a guard."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

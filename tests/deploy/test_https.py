@@ -4,8 +4,6 @@
 
 """Hosts of a proxy, and their certificates."""
 
-from __future__ import annotations
-
 import datetime
 import re
 import typing as t

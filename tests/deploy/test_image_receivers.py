@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Which machines a deployment waits for while an image without a registry is copied."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Which image a tag stands for in a release."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

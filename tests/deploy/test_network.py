@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What a deployment asks of the cluster's network: names, addresses, host names and ports."""
 
-from __future__ import annotations
-
 import typing as t
 
 import pytest

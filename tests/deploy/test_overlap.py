@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Whether an update runs the new container beside the old one: that follows from what both would hold."""
 
-from __future__ import annotations
-
 import re
 import typing as t
 

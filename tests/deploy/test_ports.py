@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Plans with ports that the kernel forwards, and with the addresses from which services call."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What machines are asked before a release, and which of their answers refuse it."""
 
-from __future__ import annotations
-
 import typing as t
 
 from support.planning import Planned, after, report, service_plan

@@ -4,8 +4,6 @@
 
 """The keys of routes, DNS challenges and floating addresses: what is refused, and where their secrets go."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

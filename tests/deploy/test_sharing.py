@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What applications may share at the proxy: a host name by its owner's consent, a port by the trust of all."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -4,8 +4,6 @@
 
 """From descriptions of services to units, and what is to change."""
 
-from __future__ import annotations
-
 import shlex
 import time
 import typing as t

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The order of an update, volumes that two containers may write to, and what scaling makes of both."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -4,8 +4,6 @@
 
 """Which data a deployment needs, which records it makes, and which edits it refuses."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Any

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Role docker on a cluster of one host."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

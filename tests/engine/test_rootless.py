@@ -6,8 +6,6 @@
 Part of make test-docker, as root.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

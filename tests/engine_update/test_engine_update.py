@@ -6,8 +6,6 @@
 On the way each of the three machines has another engine or image store.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Faults that take more than a command on a host. Each is there while the body of its ``with`` runs."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 import sys

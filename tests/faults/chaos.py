@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What chance breaks: a seed gives a plan, always the same one, and each of its rounds is done to the hosts."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import signal

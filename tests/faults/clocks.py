@@ -7,8 +7,6 @@ Programs read the clock with functions that the kernel maps into each process (v
 one process, which no other notices. libfaketime does not reach Go programs, and others only when they start.
 """
 
-from __future__ import annotations
-
 import platform
 import struct
 from pathlib import Path

@@ -7,8 +7,6 @@ The hosts are reached past their own network: commands enter their namespaces, t
 shows below /proc, and the witness log is read from their disks. So what a fault cuts off, the test still sees.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import http.client

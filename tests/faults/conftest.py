@@ -7,8 +7,6 @@ One cluster of three hosts is deployed for the session; before each test everyth
 ``FAULTS_KEEP=1`` leaves the cluster for the next run, ``FAULTS_PLAY=0`` then does without the play.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 

@@ -11,8 +11,6 @@ not empty, S5 nothing acknowledged is lost, S6 one leader's effects, S7 isolatio
 L3 bounded work.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence

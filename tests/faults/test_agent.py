@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Faults of one machine's fleetd and of what it stands on: F2, F6, F10, F18-F21."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

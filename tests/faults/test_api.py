@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Clients of the API that behave badly: F25."""
 
-from __future__ import annotations
-
 import json
 import socket
 import time

@@ -6,8 +6,6 @@
 ``make chaos``: CHAOS_RUNS seeds (1), each with CHAOS_SECONDS of faults (60). TEST_SEED is the first seed.
 """
 
-from __future__ import annotations
-
 import os
 import random
 

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Faults of the engine and of what it is asked to do: F8, F22."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Faults of etcd: F1, F9, F12, F17, F26."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

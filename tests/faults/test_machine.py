@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Faults of whole machines: F3, F14, F16."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

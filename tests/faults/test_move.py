@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Moves and removals of containers: F13."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

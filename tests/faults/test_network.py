@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Links and disks that are bad rather than gone: F11, F15, F24. And what ssh does when a machine is another one."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import subprocess

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Cuts between machines: F4, F5, F7."""
 
-from __future__ import annotations
-
 import json
 import random
 import time

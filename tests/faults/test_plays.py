@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Plays on a cluster that works, whose units notice nothing: F27, F31."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 from faults import oracle

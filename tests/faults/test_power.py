@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Power fails everywhere and comes back: late addresses and disks, a machine that stays away, jobs that were done."""
 
-from __future__ import annotations
-
 import time
 
 from faults import oracle

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Where systemd does otherwise than people guess, and what becomes of it with fleet."""
 
-from __future__ import annotations
-
 import base64
 import os
 import platform

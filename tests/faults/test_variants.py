@@ -6,8 +6,6 @@
 The variants replace parts of the deployed package on the hosts, see variants/load.py.
 """
 
-from __future__ import annotations
-
 import pytest
 from faults.cluster import FaultCluster
 from faults.oracle import Violated

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Access keys for a cluster of fake machines, whose API listens with TLS."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import ssl

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The API on a Unix socket, served by a thread, for clients that are not asynchronous."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import http.client

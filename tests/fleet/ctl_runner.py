@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """fleetctl against the API of a small cluster in memory; conftest.py makes ``ctl`` and ``store`` known to tests."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

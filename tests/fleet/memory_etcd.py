@@ -7,8 +7,6 @@
 ``test_memory_etcd.py`` compares it with a real one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from collections.abc import AsyncIterator, Sequence

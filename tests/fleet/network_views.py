@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Views of the network for tests: the machine "a" looks at two applications, shop and blog."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from flotilla.common.network import READY, ApplicationNetwork, Endpoint, NetworkService, NetworkSettings, Peer

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Three machines that roll out releases: real etcd, engine, agents and API, with systemd and docker in memory."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import ssl

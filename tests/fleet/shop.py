@@ -4,8 +4,6 @@
 
 """The command flotilla in a folder with a compose file, on a cluster of fake machines."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

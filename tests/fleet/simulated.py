@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A cluster that is nothing but its records in etcd, as machines and the engine write them, for who shows it."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

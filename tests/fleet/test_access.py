@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Keys, grants, limits and the audit log, by the command and over TLS."""
 
-from __future__ import annotations
-
 import json
 import socket
 import ssl

@@ -6,8 +6,6 @@
 They are taken from the product's own tables, so that a new one fails here until somebody has said who may use it.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Iterator

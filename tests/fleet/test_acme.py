@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """When certificates are renewed, and why there may be none. molecule/services has a real authority."""
 
-from __future__ import annotations
-
 import datetime
 import http.client
 import os

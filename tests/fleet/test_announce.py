@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Where services are: what a machine announces, the API for it, the sidekick of a container, and files that follow."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -4,8 +4,6 @@
 
 """What a machine reads of restic, which backups it removes, and which links it does not follow."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """fleetctl check: what old unit files need, found in their text alone."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

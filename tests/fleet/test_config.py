@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """fleet.conf and FLEET_*: upstream's keys, units of time, and one clear sentence for what cannot be used."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Large files that are joined for a container."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -8,8 +8,6 @@ must be the same, byte for byte, but for the cases in ``DIFFERENCES``. What the 
 had done by the time of a request is played by ``BEFORE``.
 """
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import json

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """fleetctl against our API on a Unix socket, with a cluster that acts on what is written."""
 
-from __future__ import annotations
-
 import os
 import queue
 import shlex

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Clusters by name: how they get one, and that a name leads to that cluster alone."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

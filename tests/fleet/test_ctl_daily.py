@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """explain, events and top: what a unit is doing and why, what changes, and what it takes."""
 
-from __future__ import annotations
-
 import json
 import signal
 import sys

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """exec: finds the container of a unit on its machine, whichever engine runs it."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

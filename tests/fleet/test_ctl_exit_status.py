@@ -5,8 +5,6 @@
 which a cluster can fail to follow. Engine and agents are the real ones, on a real etcd, with systemd in memory.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path

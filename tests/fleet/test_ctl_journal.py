@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The journals of all replicas as one: in order of time, and wherever the replicas go."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import threading

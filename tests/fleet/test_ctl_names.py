@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Machines by the names of their hosts: people see them, programs see what upstream printed, commands take both."""
 
-from __future__ import annotations
-
 import json
 import sys
 from dataclasses import replace

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What fleetctl has beyond upstream's: machines, questions to them, prefixes, JSON, watching, completion, help."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

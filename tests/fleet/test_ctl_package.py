@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """``pipx install ./src`` on somebody's computer: fleetctl, with nothing but Python."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

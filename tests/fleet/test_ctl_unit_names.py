@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A word names the same units in every command of fleetctl."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What fleetd does on signals and with its sockets."""
 
-from __future__ import annotations
-
 import concurrent.futures
 import contextlib
 import http.client

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Deployments of single services, the commands that show how things stand, and Ansible's modules beside them."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """When the answers of a release count as worse than those of the one before it."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

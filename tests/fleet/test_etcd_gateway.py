@@ -4,8 +4,6 @@
 
 """etcd for applications, with a real etcd behind the gateway, and etcd's own etcdctl and plain JSON before it."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import os

@@ -4,8 +4,6 @@
 
 """What the gateway to etcd takes from containers, with a stand-in for etcd that notes what reaches it."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """How often a replica has failed while its release is monitored, by the states that its machine has written."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Files of units: what etcd holds of them, where they lie on machines, and what the API tells."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The command flotilla, from a compose file to replicas, on a cluster whose systemd and docker are in memory."""
 
-from __future__ import annotations
-
 import argparse
 import io
 import json

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What is deployed of a branch, and what becomes of a version that fails; a real git, and scripts as playbooks."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Warnings before something runs out: from certificates, disks and etcd to fleetctl and the metrics."""
 
-from __future__ import annotations
-
 import asyncio
 import datetime
 import os

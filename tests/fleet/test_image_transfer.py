@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """An image goes from one machine to another over loopback, with docker played by a script."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The record of scheduled jobs: no run begins twice, one that never began is made up, and trouble is a notice."""
 
-from __future__ import annotations
-
 import json
 import time
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Every caller gets the same lines from the real journalctl of Debian 12 and of Debian 13."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shlex

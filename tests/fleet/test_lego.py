@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Which lego a machine takes. A script stands in for it, and prints its version as lego's main.go does."""
 
-from __future__ import annotations
-
 import hashlib
 import tarfile
 from pathlib import Path

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Calls to machines in JSON, and the call for unhealthy units, which fleetd answers itself."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import closing

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What a machine reports to a deployment, with docker and the other programs played by scripts."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable

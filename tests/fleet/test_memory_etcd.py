@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The model of etcd does what etcd does: the same operations on both, the same answers."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

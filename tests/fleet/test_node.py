@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The entry point of the programs that only our own units run."""
 
-from __future__ import annotations
-
 from importlib import import_module
 
 import pytest

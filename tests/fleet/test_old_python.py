@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What the hosts' older Python and aiohttp do otherwise than the ones that run these tests."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import flotilla

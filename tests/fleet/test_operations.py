@@ -4,8 +4,6 @@
 
 """Backups, restores, clones and verifications on a real etcd, with real leaders; machines only pretend to copy."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

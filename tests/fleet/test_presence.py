@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Leases, and a machine that is in trouble, cloned, or has changed its id or address."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

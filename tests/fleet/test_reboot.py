@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Machines that ask for a reboot get it in their window, one after the other."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import datetime

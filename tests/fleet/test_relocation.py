@@ -4,8 +4,6 @@
 
 """The drop-in by which a stored unit finds our programs below /opt."""
 
-from __future__ import annotations
-
 from flotilla.common.layout import OPT, SYSTEM_PATH, USR
 from flotilla.common.unit.file import parse_unit
 from flotilla.fleetd.agent.relocation import drop_in

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What drains and releases do to a job in the middle of its run."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The secrets of applications, from ``flotilla secret`` to the files on the machines."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

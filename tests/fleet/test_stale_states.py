@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A release and a restart are not judged by a state from before them."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -4,8 +4,6 @@
 
 """Standby copies and failovers on a real etcd, with real leaders and agents; machines only pretend to copy."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import replace

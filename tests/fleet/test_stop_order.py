@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The order in which commands stop and start services that are on different machines."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

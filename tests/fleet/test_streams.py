@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The streams of ``flotilla``, through the API. What containers do with them is in tests/replicas/test_streams.py."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

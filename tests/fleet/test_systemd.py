@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What systemd tells over D-Bus."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from pathlib import Path

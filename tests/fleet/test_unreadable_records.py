@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Garbage in etcd: affected units are left alone, and the component that owns the record rewrites it."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Machines install updates one after the other, and never wait for ever."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shlex

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Bugs of upstream 1.0.0 that no other file has a test for; docs/fleet-contract.md names the test of each."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import time

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Programs of different versions refuse each other before anything changes, and drop nothing that a user wants."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from contextlib import closing

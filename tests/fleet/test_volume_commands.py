@@ -4,8 +4,6 @@
 
 """``flotilla volume`` and drains on a real etcd, with real leaders and agents; machines only pretend to copy."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

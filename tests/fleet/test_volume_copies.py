@@ -7,8 +7,6 @@
 Only systemd-run and docker are stand-ins; a volume is a folder of the test.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

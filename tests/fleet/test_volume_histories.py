@@ -9,8 +9,6 @@ correction of records, what is shown, and a machine's check of its volumes are t
 each run of a unit appends a new row to its volumes.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

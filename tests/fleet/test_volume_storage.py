@@ -4,8 +4,6 @@
 
 """What a machine does with folders: the check before a start, and the installation of a copy."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import time

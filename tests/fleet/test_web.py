@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """flotilla web: who may use its server, and what that passes on. ``tests/page`` looks at the page in a browser."""
 
-from __future__ import annotations
-
 import http.client
 import http.server
 import json

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """fleetctl's HTTP: whatever comes back is an answer or an error told in words."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os

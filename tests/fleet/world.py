@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A cluster in memory on which plans of the scheduler are tried."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 
 from flotilla.common.unit.option import UnitOption

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Three machines deploy a repository by themselves: what works, what is broken, and while the one that does is lost."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import time

@@ -6,8 +6,6 @@
 Only what needs the internet is replaced: addresses, DNS, the registry, the CA, the storage and the chat.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import re

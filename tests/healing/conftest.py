@@ -4,8 +4,6 @@
 
 """One cluster for the tests of sick machines, routes and floating addresses."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Routes of compose files behind a load balancer, on real hosts: this machine is the balancer and the client."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

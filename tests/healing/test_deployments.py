@@ -7,8 +7,6 @@
 The service ends at its stop signal, whatever it is doing. ``pytest -rP`` prints the figures.
 """
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import threading

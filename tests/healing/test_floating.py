@@ -4,8 +4,6 @@
 
 """Floating addresses: by the real keepalived, and by examples/floating's commands against a stand-in for a hoster."""
 
-from __future__ import annotations
-
 import json
 import threading
 import time

@@ -4,8 +4,6 @@
 
 """Machines that are alive and cannot do their work, and replicas that fail: ``make test-healing``."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 

@@ -4,8 +4,6 @@
 
 """The keys of routes, on the real HAProxy; certificates by DNS, from pebble by the real lego."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import subprocess

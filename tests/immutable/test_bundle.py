@@ -4,8 +4,6 @@
 
 """The bundles in dist/: the same bytes again, and programs that run in a root which has nothing but the C library."""
 
-from __future__ import annotations
-
 import json
 import os
 import platform

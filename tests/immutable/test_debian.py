@@ -4,8 +4,6 @@
 
 """Debian whose /usr has become read-only by a system extension, and Debian that has no package source."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -4,8 +4,6 @@
 
 """Three hosts that pose as Fedora CoreOS, the third with podman, and a stand-in for Zincati that speaks FleetLock."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

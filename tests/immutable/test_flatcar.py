@@ -4,8 +4,6 @@
 
 """Three hosts like Flatcar under site.yml: bundles that are bad, new and old, and updates of the system."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import json

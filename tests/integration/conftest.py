@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Tests with real programs: ``make integration``, and as root ``make test-integration`` for the slow ones."""
 
-from __future__ import annotations
-
 import pytest
 
 

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Users of etcd for the parts of fleet: what each may write, on a real etcd, and that a fleet of them works."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

@@ -6,8 +6,6 @@
 etcd 3.4 is Debian's; later ones are built from their Go modules (tests/support/etcd_builds.py).
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

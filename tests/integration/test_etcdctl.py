@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The commands of etcd's v2 API that old units call, on a real etcd that knows users."""
 
-from __future__ import annotations
-
 import io
 import json
 import sys

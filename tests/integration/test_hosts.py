@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """tools/hosts.py with real hosts: what it promises while they run, and that nothing is left afterwards."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -7,8 +7,6 @@ The programs come from PATH or from the distribution's packages, unpacked into a
 tests are skipped and say so.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

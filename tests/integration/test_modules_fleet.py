@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The modules of fleet against this collection's fleet: API, engine and agents on a real etcd, systemd in memory."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import typing as t

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The lock of playbook reboot.yml on a real etcd. On this very machine, which does not ask for a reboot."""
 
-from __future__ import annotations
-
 import base64
 import json
 import platform

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The modules of fleet against upstream's fleet 1.0.0, whose place the collection's own then takes."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator

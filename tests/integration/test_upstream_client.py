@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Upstream's own fleetctl 1.0.0 with our fleet, on a real etcd with systemd in memory, and beside our fleetctl."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -6,8 +6,6 @@
 Debian's package vagrant brings Ruby as well. It is installed when it is missing.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The daily commands from a computer outside the cluster, by the file that site.yml has written, on real machines."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

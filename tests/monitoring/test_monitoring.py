@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The example with Prometheus, as its comment says, on three machines: each alert by the fault that it is for."""
 
-from __future__ import annotations
-
 import json
 import urllib.parse
 import urllib.request

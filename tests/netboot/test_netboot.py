@@ -7,8 +7,6 @@ A local host is the cluster and the server; QEMU emulates the machine in softwar
 is missing of QEMU and iPXE, and takes everything away at the end.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Names, isolation and routes on three machines, of which the third has podman: ``make test-network``."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

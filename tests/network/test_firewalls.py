@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What answers behind the real ufw, firewalld and nftables, on three machines of which the third has podman."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Machines behind NAT and firewalls join the network, or the preflight says why not: ``make test-network``."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -6,8 +6,6 @@
 The three machines have the distribution's docker, docker of Debian's testing suite, and podman.
 """
 
-from __future__ import annotations
-
 import ftplib
 import json
 import os

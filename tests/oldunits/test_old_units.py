@@ -6,8 +6,6 @@
 Without ``fleet_coreos_compat``, with it, and after it was taken back. Images are stand-ins, see ``registry.py``.
 """
 
-from __future__ import annotations
-
 import base64
 import io
 import json

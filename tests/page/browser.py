@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Headless Chromium by its DevTools protocol: as much as the tests of one page need."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import itertools

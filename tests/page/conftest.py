@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Makes the clusters of the tests of fleet, which need no host, importable."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

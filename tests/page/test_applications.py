@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The applications on the page, in headless Chromium. ``PICTURE=docs/web.png`` writes the picture of the README."""
 
-from __future__ import annotations
-
 import json
 import math
 import os

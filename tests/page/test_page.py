@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The machines and units on the page of ``flotilla web``, in headless Chromium."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

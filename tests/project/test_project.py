@@ -4,8 +4,6 @@
 
 """examples/project as a user has it: outside the clone, with its own virtual environment and the built collection."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

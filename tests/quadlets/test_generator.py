@@ -6,8 +6,6 @@
 ``docs/quadlets.md`` has those that users notice.
 """
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 from collections.abc import Mapping

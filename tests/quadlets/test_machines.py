@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A folder of Quadlets as people publish them, unchanged on three machines with Debian 13 that lose one."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

@@ -7,8 +7,6 @@ Part of make test (without the newest) and all of make test-releases, as root: o
 Plays run as a user who cannot become root, with ansible_become in the inventory.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

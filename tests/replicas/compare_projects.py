@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The comparison of test_like_compose.py for the projects in the folder PROJECTS: see CONTRIBUTING.md."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Three hosts, of which the first has docker and the third podman."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

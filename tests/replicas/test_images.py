@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Builds, pulls and the removal of images, with real engines and a real registry."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

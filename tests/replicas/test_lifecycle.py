@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A replica's container through crashes, stops, reboots and updates, and while the supervisor or the engine fails."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

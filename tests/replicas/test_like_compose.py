@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """One file under real docker compose and under the cluster: the engine shows the same, and containers see the same."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import yaml

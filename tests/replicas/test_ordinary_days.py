@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Secrets, jobs, figures and alarms, with real systemd, engines and proxies."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

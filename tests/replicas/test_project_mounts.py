@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The project's files in real containers: as docker compose shows them, and through updates, a reboot and drains."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Debian's RabbitMQ, which keeps its data in a folder that is named after its host."""
 
-from __future__ import annotations
-
 import pytest
 from support import peers
 from support.docker_engines import APT

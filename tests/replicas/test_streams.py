@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What people do with running containers, through the API: logs, commands, copies and ports."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pty

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """``make soak``, as root on a Debian machine: the hosts of the fault tests, on which etcd's history is short."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -6,8 +6,6 @@
 ``SOAK_MINUTES`` (5) is how long it takes, without the making of the hosts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

@@ -7,8 +7,6 @@ First come five years with certificates that end after a week (YEARS_DAYS=1: aft
 long), then those that end after a year.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What a machine keeps from a container, whatever its spec says."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

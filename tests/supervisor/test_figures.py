@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The figures of services, from the counters of the kernel and of HAProxy."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

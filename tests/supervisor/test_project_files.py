@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The delivery of a project's files, from a folder through their archive into a volume that a container changes."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """When the supervisor has unused images removed."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from types import SimpleNamespace

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """How the supervisor starts, follows and stops the container of a unit."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import socket

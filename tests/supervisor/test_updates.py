@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """How the supervisor replaces the container of a running unit, and takes that back."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

@@ -4,8 +4,6 @@
 
 """restic's own server on this machine, which outlives every host."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import subprocess

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What tests of a whole cluster share: its hosts, and a TLS client with or without a certificate."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import ssl

@@ -4,8 +4,6 @@
 
 """The collection as its users get it: built and installed by ansible-galaxy."""
 
-from __future__ import annotations
-
 import sys
 import tempfile
 from pathlib import Path

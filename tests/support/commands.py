@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """For tests that run programs of the checkout."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

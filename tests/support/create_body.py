@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What the supervisor asks an engine to create for a spec."""
 
-from __future__ import annotations
-
 from typing import Any
 from unittest import mock
 

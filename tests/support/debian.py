@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Programs for tests from Debian's packages. What cannot be had raises an OSError that says how to get it."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Runs compose projects under docker compose and under the cluster, and records what is seen of their containers."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import shlex

@@ -6,8 +6,6 @@
 DOCKER_COMPOSE names a folder with another C(docker-compose) to run the tests with.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Gives local hosts the docker of Debian's testing suite, and containerd's image store."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

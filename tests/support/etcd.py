@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """etcd servers on loopback for tests: the distribution's own binary, unpacked into a cache outside the checkout."""
 
-from __future__ import annotations
-
 import random
 import socket
 import subprocess

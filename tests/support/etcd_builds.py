@@ -7,8 +7,6 @@ Builds go into a cache outside the checkout, in the form of upstream's release a
 version are locked in requirements/etcd, so that its programs always have the same bytes.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import os

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A mirror of etcd's releases on loopback."""
 
-from __future__ import annotations
-
 import functools
 import http.server
 import os

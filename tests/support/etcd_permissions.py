@@ -6,8 +6,6 @@
 The table is written down here once more, by hand: what the collection grants is what is judged.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Callable

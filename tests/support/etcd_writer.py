@@ -8,8 +8,6 @@ With a password it is etcd's user root, and logs in again when a member has forg
 python tests/support/etcd_writer.py SECONDS CA CERT KEY ENDPOINT...
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import sys

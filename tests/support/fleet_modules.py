@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What the modules of fleet must do with any fleet: the same calls for this collection's daemon and for upstream's."""
 
-from __future__ import annotations
-
 import typing as t
 from collections.abc import Callable, Sequence
 

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The Go compiler, for tests that build programs which Debian does not have."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

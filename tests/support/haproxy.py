@@ -6,8 +6,6 @@
 HAPROXY names another program to run the tests with.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

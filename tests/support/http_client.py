@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A client that requests a page at a steady rate, and records the answers and the failures."""
 
-from __future__ import annotations
-
 import threading
 import time
 

@@ -4,8 +4,6 @@
 
 """A site on hosts like Flatcar, which have no Python for containers to borrow, and updates of their system."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import time

@@ -10,8 +10,6 @@ For example::
         assert lab.addresses[0] in lab.fleetctl("list-machines")
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

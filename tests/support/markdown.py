@@ -4,8 +4,6 @@
 
 """Links and anchors of Markdown files."""
 
-from __future__ import annotations
-
 import functools
 import re
 from pathlib import Path

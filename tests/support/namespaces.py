@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Network namespaces that have no way out, for tests of what the kernel does with real packets."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import socket

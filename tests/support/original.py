@@ -7,8 +7,6 @@ The program stays in a cache outside the checkout: it is built once a machine, i
 C(original_cloudinit/main.go).
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """pebble, the ACME authority for tests, and its DNS server, run on this machine."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Applications of tests/network/peer.py, for tests of the cluster's network."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import subprocess

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Runs the real ``apply`` and the real planner on a cluster that only answers and records."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import time

@@ -8,8 +8,6 @@ A container's variables say how it behaves: EXIT (at once, with this code), LIST
 (a request that fails).
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

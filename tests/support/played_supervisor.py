@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The supervisor's replicas as a process in a folder, with a network that only takes notes: FOLDER is its argument."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from pathlib import Path

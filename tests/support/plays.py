@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Plays that speak to a fleet whose API listens on a socket of the test."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The variables with which role docker installs podman on a local host."""
 
-from __future__ import annotations
-
 PODMAN = {
     "docker_engine": "podman",
     "docker_packages": [

@@ -4,8 +4,6 @@
 
 """Three hosts with Debian's PostgreSQL and Patroni, which containers run from the hosts' /usr."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import subprocess

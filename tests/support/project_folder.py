@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A folder with a compose file, and the command ``flotilla`` in it, for a cluster of local hosts."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -8,8 +8,6 @@
 When a test fails, each of its fixtures that has a method ``keep_logs(folder)`` saves its hosts' logs.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import time

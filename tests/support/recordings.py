@@ -8,8 +8,6 @@ tests/recordings/ holds them, tests/tools/test_recordings.py compares them, and 
 rewrite them. Only ``_plan`` knows the planner's functions: when those move, it changes and the recordings do not.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import os

@@ -12,8 +12,6 @@ Certificates name addresses, so clusters that run at the same time cannot share 
 cluster name, and each name has its own copy, which is made by the first test that needs it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import datetime
 import fcntl

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """For tests on loopback: etcd clusters with mutual TLS, and the discovery service of Debian's etcd-discovery."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import subprocess

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The seed of all that tests leave to chance. It is fixed, so that the same code gets the same test."""
 
-from __future__ import annotations
-
 import os
 
 SEED = int(os.environ.get("TEST_SEED", "1"))

@@ -4,8 +4,6 @@
 
 """Three hosts, of which the third has podman, and an application with a database that tests write to."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

@@ -4,8 +4,6 @@
 
 """Three hosts whose docker has a disk of its own, an application for them, and faults that leave them alive."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

@@ -6,8 +6,6 @@
 Every program that the files name is the same script in that image, so commands and health checks stay as they are.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import itertools

@@ -6,8 +6,6 @@
 The archive stays in a cache outside the checkout: it is built once a machine, in two minutes.
 """
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import tarfile

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The one way in which tests wait for a condition, and its twin for asyncio."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import time

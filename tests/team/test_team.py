@@ -8,8 +8,6 @@
 The job is that of AWX: another user who is not root, another path, a read-only project, and one vault password.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import os

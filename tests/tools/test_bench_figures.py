@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What the benchmarks compute from what they saw."""
 
-from __future__ import annotations
-
 import pytest
 from bench import figures
 

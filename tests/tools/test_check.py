@@ -4,8 +4,6 @@
 
 """make check: which files count as changed, and which tests they select."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -4,8 +4,6 @@
 
 """What the controller needs is named in the execution environment, the README and docs/install.md."""
 
-from __future__ import annotations
-
 import ast
 import re
 import sys

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Delegated tasks run on the host that they name, and nothing on the controller becomes another user."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The script that removes unused images (roles/docker/files/docker-images.sh), with an engine that is played."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What keeps containers alive when docker restarts on a host that is in use, with a docker that is played."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

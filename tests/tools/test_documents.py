@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What README.md and other documents name is there: targets, files, commands, variables; and examples work."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

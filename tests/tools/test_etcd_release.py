@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A new cluster gets the pinned release of etcd, verified, or nothing: from a play, and at a first boot."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import subprocess

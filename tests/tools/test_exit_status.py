@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A playbook that exits with 0 has done its work, and what it has started runs."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """make chaos: a seed is a plan, and what it leaves behind is judged without knowing the plan."""
 
-from __future__ import annotations
-
 import json
 
 from faults import oracle

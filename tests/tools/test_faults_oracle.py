@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The oracle of the fault tests on records made by hand: what holds passes, and each violation is told."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

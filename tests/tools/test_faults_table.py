@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The table in tests/faults/README.md tells the truth: each fault has its tests, and each test is in it."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """docs/fleet-contract.md tells the truth: each of upstream's bugs has a test, and the tests that it names are there."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

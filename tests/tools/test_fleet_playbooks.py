@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Playbooks that speak to fleet for many hosts: fleet's API is real, the cluster behind it in memory."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Reading the machine's own apt configuration."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

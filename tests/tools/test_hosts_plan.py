@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Names, addresses, groups and state of local hosts."""
 
-from __future__ import annotations
-
 import dataclasses
 import ipaddress
 import itertools

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Texts written for local hosts and for those who reach them."""
 
-from __future__ import annotations
-
 import configparser
 import ipaddress
 from pathlib import Path

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Locks, files, commands, firewall texts and the command line of local hosts, as far as no host is needed."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import signal

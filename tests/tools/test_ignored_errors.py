@@ -7,8 +7,6 @@ It covers every ``-`` before a command of a unit, and every suppressed error in 
 snapshots, restores or etcd's data directory. The reason is a comment on the same line or on the line above.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

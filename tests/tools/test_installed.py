@@ -4,8 +4,6 @@
 
 """The collection as ansible-galaxy installs it: no link and no path that it names is dead there."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The product's Python files import one another without a circle, also inside of functions, and stay short."""
 
-from __future__ import annotations
-
 import ast
 import graphlib
 import re

@@ -4,8 +4,6 @@
 
 """What Molecule scenarios get from the collection, without starting a machine. tests/project runs it all."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """needrestart, which Ubuntu runs after each apt, leaves all services of the cluster alone."""
 
-from __future__ import annotations
-
 import subprocess
 
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, host

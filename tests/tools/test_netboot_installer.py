@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What the installer of role netboot does, its functions run by a shell with files in place of disks and a server."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import hashlib

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """One file says where certificates are."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from ansible_collections.flotilla.cluster.plugins.module_utils._pki.directory import PKI_DIRECTORY

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What `ansible-doc` shows of each module and role, and whether its examples could be run."""
 
-from __future__ import annotations
-
 import functools
 import json
 import subprocess

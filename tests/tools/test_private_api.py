@@ -5,8 +5,6 @@
 
 """Only plugins/plugin_utils/_private.py may use more of ansible-core than its API for plugins."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

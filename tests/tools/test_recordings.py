@@ -8,8 +8,6 @@ A changed unit restarts or reloads users' containers with their next deployment.
 ``make recordings`` and read the difference with ``git diff``.
 """
 
-from __future__ import annotations
-
 import pytest
 from support import recordings
 

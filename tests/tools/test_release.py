@@ -4,8 +4,6 @@
 
 """The collection and fleet are released together, under one version."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

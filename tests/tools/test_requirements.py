@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The lock of the development tools belongs to its list, and pins everything; fleet's package is whole."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -4,8 +4,6 @@
 
 """The section "Files, units and ports" of each role's README agrees with what the role plans for hosts."""
 
-from __future__ import annotations
-
 import dataclasses
 import fnmatch
 import functools

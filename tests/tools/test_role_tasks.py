@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Entry points of roles, and parts of playbooks, that work in a folder, run on this machine."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What a role says of its variables in three places agrees: defaults, argument_specs and README."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

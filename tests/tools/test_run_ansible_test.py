@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What ansible-test is given: Pythons that run, a copy of the checkout, and a stand-in for its download."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -4,8 +4,6 @@
 
 """tools/run_suites.py, in a small repository whose suites note that they ran."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

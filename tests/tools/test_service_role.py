@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Role service and the module deploy, as Ansible runs them, on a cluster whose systemd and docker are in memory."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The tags of site.yml as ansible-playbook sees them. What they select is tested with the plan, in test_tags.py."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

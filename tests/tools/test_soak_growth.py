@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What ``make soak`` takes for growth."""
 
-from __future__ import annotations
-
 import pytest
 from soak.growth import Sample, judge
 

@@ -4,8 +4,6 @@
 
 """tools/stages.sh, which make test runs: its exit status, and which stages run after a failure."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Tests have one Lab and one wait, none is skipped, and hosts that they share are made anew when needed."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Units that roles write: they are started for ever, and have the rights that they need."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """When ``make up`` runs the play and when it does not."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Callable
 from pathlib import Path

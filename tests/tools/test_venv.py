@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """tools/venv.sh on a copy of itself, with a Python and an uv that only write down how they were called."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What people do on their own computers needs no root, and what messages and pages advise can be typed."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

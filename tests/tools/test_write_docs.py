@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What `make docs` writes into pages."""
 
-from __future__ import annotations
-
 import pytest
 from write_docs import insert, pages, paragraphs, render
 

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The main road on hosts like a current Ubuntu, which like_ubuntu.sh makes of Debian's: ``make test-ubuntu``."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """From the last release to this commit under a higher version, on machines with docker and podman."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

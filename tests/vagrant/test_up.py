@@ -7,8 +7,6 @@ With a box made here; LXC: make test-vagrant, libvirt with machines that are emu
 test-vagrant-libvirt. Installs Debian's packages that are missing, and takes machines and networks away at the end.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import ssl

@@ -4,8 +4,6 @@
 
 """examples/patroni with the real Patroni on the applications' etcd. POWER_CUTS says how often its primary dies."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

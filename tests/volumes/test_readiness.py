@@ -7,8 +7,6 @@
 They run on three hosts, of which the third has podman.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Iterator

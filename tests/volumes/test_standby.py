@@ -4,8 +4,6 @@
 
 """Standby copies on three hosts, of which the third has podman: failovers, partitions, drains and wiped volumes."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

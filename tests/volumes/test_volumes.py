@@ -4,8 +4,6 @@
 
 """Volumes on three hosts, of which the third has podman: edits, moves under writes, drains, losses and takeovers."""
 
-from __future__ import annotations
-
 import json
 import os
 import threading

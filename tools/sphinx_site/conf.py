@@ -4,8 +4,6 @@
 
 """Sphinx's settings for the documentation site, which tools/build_site.py builds."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

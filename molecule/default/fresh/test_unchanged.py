@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Check mode on fresh hosts has left them as they were."""
 
-from __future__ import annotations
-
 from testinfra.host import Host
 
 # What a system writes by itself, and what any module call leaves: Ansible's folder for temporary files, and the log.

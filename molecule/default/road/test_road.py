@@ -7,8 +7,6 @@
 All tests share one deployment. Each leaves it working, and none relies on the version or the pictures that it finds.
 """
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import socket

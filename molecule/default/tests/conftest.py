@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The hosts of the cluster, and certificates that are and are not good enough for its etcd."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """etcd: three healthy members that answer to holders of the right certificate and to nobody else."""
 
-from __future__ import annotations
-
 import base64
 import http.client
 import socket

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """With no variable set, a host outside the cluster reaches ssh and what was published, and nothing else."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

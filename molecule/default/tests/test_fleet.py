@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """fleet: every machine is in it, and a unit's container serves the network from one of them."""
 
-from __future__ import annotations
-
 import re
 import urllib.request
 from collections.abc import Iterator

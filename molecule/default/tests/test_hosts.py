@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Each host: services that run and come back after a boot, keys that nobody else reads, and no port too many."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 from pathlib import Path

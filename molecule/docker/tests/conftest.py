@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The machines of the cluster, and the host that is a stranger to them."""
 
-from __future__ import annotations
-
 import pytest
 from support.cluster_access import Machine, machines_of
 

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """docker with all that the roles have beside the defaults: who gets in, what comes from where, what lives on."""
 
-from __future__ import annotations
-
 import importlib.util
 import json
 import socket

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What three hosts are that nobody but cloud-init has ever touched."""
 
-from __future__ import annotations
-
 import json
 import re
 

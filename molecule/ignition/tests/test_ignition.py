@@ -4,8 +4,6 @@
 
 """What three hosts like Flatcar are that nobody but Ignition has touched."""
 
-from __future__ import annotations
-
 from support.wait import wait
 from testinfra.host import Host
 

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """After reset.yml the host is what it was before the cluster."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from testinfra.host import Host

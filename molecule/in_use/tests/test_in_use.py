@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A cluster runs on a host that was in use, beside what ran there."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The cluster that examples are deployed to."""
 
-from __future__ import annotations
-
 import pytest
 from support.lab import Lab
 

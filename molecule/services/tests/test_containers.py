@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What becomes of containers that fail, that have to be killed, and that a crash of their machine leaves."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

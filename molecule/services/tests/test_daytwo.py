@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Machines drained, reported on and rebooted while services run on them."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Each example is deployed, found to work, unchanged by a second run, and removed."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -4,8 +4,6 @@
 
 """What images are built from."""
 
-from __future__ import annotations
-
 import io
 import os
 import pathlib

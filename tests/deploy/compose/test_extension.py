@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The section x-flotilla takes only what compose cannot say, and its JSON Schema agrees."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

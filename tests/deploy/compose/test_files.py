@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What the real docker compose makes of compose files, and what we make of that."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

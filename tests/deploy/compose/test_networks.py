@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Networks, names, labels and host names of compose files, and where readers of docker's socket run."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

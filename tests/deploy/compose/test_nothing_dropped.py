@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A key reaches the container, or the user is told before anything is deployed."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

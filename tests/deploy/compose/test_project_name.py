@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A name that is told without docker compose is the one that docker compose gives."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

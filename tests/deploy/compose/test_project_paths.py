@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What is planned for the ``./files`` and ``./folders`` of a project, and when they count as data."""
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import replace

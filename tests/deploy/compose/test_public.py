@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Kinds of needs that the files of well-known applications have: see docs/compose-applications.md."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What variables fill into a compose file is in no unit or spec, and reaches the engine as it is."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from unittest import mock

@@ -4,8 +4,6 @@
 
 """From docker compose's model to descriptions of services."""
 
-from __future__ import annotations
-
 import pathlib
 import re
 import typing as t

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Where a compose file would do otherwise than it reads: by docker compose, or here."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

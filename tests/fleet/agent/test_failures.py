@@ -4,8 +4,6 @@
 
 """When an agent restarts a replica that is unhealthy, and when it says that one keeps failing."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What is left of fleetd when it is dead: stopping what must not run twice."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What the API does beyond the exchanges recorded on upstream."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What reaches people when there is no leader: the message of a member of etcd, and the missing heartbeat."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The engine alone: when it plans, how it ends, and machines that vanish all at once."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

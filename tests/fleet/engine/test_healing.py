@@ -4,8 +4,6 @@
 
 """Which units leave a machine that has a fault or on which they keep failing, and which stay."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

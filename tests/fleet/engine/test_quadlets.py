@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Which Quadlets go to one machine, and what the machine gets with them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -8,8 +8,6 @@ lose leases and learn of it last. 10,000 steps a run. Checked after each step, o
 assignment), S6 (only the leader writes), that units stay where they may, and that what conflicts is kept apart.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from collections.abc import Callable, Coroutine, Sequence

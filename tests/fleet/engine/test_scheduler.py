@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Placement: examples, and what must hold for any cluster."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A replica fails over freely until the cluster has a record of the project files that it has written to."""
 
-from __future__ import annotations
-
 import pytest
 
 from flotilla.common.unit.file import parse_unit

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The client of etcd: tokens, members that are silent or die, and an etcd without space."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Real connections of the supervisor, and which firewall it finds."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What passes the network's rules: real frames between network namespaces that have no way out."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os

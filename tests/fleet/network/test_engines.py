@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The network holds whatever the engine's version and firewall backend are. docker 29 is played."""
 
-from __future__ import annotations
-
 import json
 import os
 import stat

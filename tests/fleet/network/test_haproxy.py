@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Which routes a machine's proxy serves, and with which servers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

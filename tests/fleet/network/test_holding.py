@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Requests that wait for an awaited service, and those that keep a replica busy: the real HAProxy on the loopback."""
 
-from __future__ import annotations
-
 import asyncio
 import csv
 import signal

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The tunnels, with a stand-in for ``wg`` as AppArmor confines it on Ubuntu since 25.04."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Published ports and the addresses of callers: real connections between two machines in network namespaces."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

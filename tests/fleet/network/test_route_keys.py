@@ -6,8 +6,6 @@
 Everything is on the loopback. Free ports stand for 80 and 443.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The network's rules as text, and what the kernel makes of them in a network namespace of their own."""
 
-from __future__ import annotations
-
 import os
 import struct
 import subprocess

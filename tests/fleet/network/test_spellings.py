@@ -6,8 +6,6 @@
 Everything is on the loopback. The guards admit 127.0.0.2, and requests come from 127.0.0.1 unless they say otherwise.
 """
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import itertools

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Programs that the supervisor runs, and work that it repeats."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Which replicas get connections, whom a service may reach, and what its names stand for."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -4,8 +4,6 @@
 
 """When a problem of a machine is a fault, and when it is one no more."""
 
-from __future__ import annotations
-
 import errno
 import os
 from pathlib import Path

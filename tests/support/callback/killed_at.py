@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Kills the controller when the task begins whose number or name KILLED_AT says, as a power failure would."""
 
-from __future__ import annotations
-
 import os
 import signal
 from typing import Any

@@ -8,8 +8,6 @@ The base of its Dockerfile has the Dockerfile's packages installed, so a build n
 ``redis`` have this Debian's versions whatever their tags say, and entrypoints that act like the official ones.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import shutil

@@ -17,8 +17,6 @@ For example::
 After ``deploy`` the steps work in any order. Only faults and checks use the lab's root on the hosts.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A person without root at this computer, who has installed the collection and its commands as docs/install.md says."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import shutil

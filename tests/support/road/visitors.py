@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What visitors of examples/gallery do and see, through the proxy of any host."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import itertools
