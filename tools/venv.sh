@@ -55,6 +55,14 @@ main()"
     chmod +x "$venv/bin/flotilla"
 }
 
+# Every command of ansible-core would begin with two lines about an import of its own: findings/ansible-dsa-warning.sh.
+hide_dsa_warning() {
+    local packages=$venv/lib/python$version/site-packages
+    [[ -f $packages/flotilla-warnings.pth ]] && return
+    echo 'import warnings; warnings.filterwarnings("ignore", "DSA is deprecated", module="ansible[.]")' \
+        >"$packages/flotilla-warnings.pth"
+}
+
 # Prints the real executable behind a command, if that runs and has our version. A shim of a version manager
 # may be in PATH and yet not run, while the Python it stands for lies elsewhere: each candidate is started. The Python
 # of a virtual environment, this one perhaps, stands for the one it was made from.
@@ -102,7 +110,7 @@ install_lock() {
 }
 
 link_collection
-current && write_command && exit 0
+current && write_command && hide_dsa_warning && exit 0
 
 exec 9>"$root/.venv.lock"
 flock --nonblock 9 || {
@@ -121,6 +129,7 @@ fi
 install_lock
 link_collection
 write_command
+hide_dsa_warning
 printf '%s\n%s\n' "$venv" "$(lock_hash)" >"$stamp"
 ansible=$("$venv/bin/ansible" --version)
 say "ready in $((SECONDS - started)) s: ${ansible%%$'\n'*}"
