@@ -79,6 +79,8 @@ def try_download(url: str) -> str:
     """Return why a file cannot be had from a URL or an absolute path; "" if it can. Nothing of it is read."""
     # Not _http: this has to ask as get_url will, with its redirects, proxies and authorities.
     # Only a new cluster gets here, and it takes as long to load as all decisions together.
+    import urllib.error
+
     from ansible.module_utils.urls import open_url
 
     reason = ""
@@ -86,6 +88,9 @@ def try_download(url: str) -> str:
         try:
             with open_url(f"file://{url}" if url.startswith("/") else url, timeout=10):
                 return ""
+        except urllib.error.HTTPError as refusal:
+            with refusal:  # it holds the connection
+                reason = str(refusal)
         except Exception as error:  # whatever is wrong with the place or the way to it
             reason = str(error) or type(error).__name__
     return reason

@@ -34,5 +34,10 @@
     quiet: true
     fail_msg: >-
       cannot get an archive with the SHA-256 {{ bootstrap_release.sha256 }} at {{ bootstrap_release.url }}
-      ({{ __bootstrap_fetched.msg }}): nothing was installed; correct {{ bootstrap_release.name }}_release_url or
+      ({{ __bootstrap_reason }}): nothing was installed; correct {{ bootstrap_release.name }}_release_url or
       {{ bootstrap_release.name }}_release_sha256, or check that the controller can reach the mirror
+  vars:
+    # of a file that is missing, get_url of ansible-core 2.22 says that None has no attribute 'read'
+    __bootstrap_reason: >-
+      {{ 'No such file on the controller' if bootstrap_release.url is match('/') and bootstrap_release.url is not exists
+         else __bootstrap_fetched.msg }}
