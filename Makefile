@@ -32,19 +32,27 @@ ssh: ## open a shell on a local host (HOST=core-01), or run one command there (C
 check: venv ## linters and the tests of what has changed, without root (BASE=COMMIT: changed since that commit)
 	@$(BIN)/python tools/check.py --base '$(BASE)'
 
-# The first keep all processors busy, and the others wait for hosts much of their time.
-BUSY_STAGES := lint pytest test-page units integration
-HOST_STAGES := molecule releases test-faults-quick
-STAGES := $(BUSY_STAGES) $(HOST_STAGES)
-# sanity only computes, on a copy of the checkout, while most others wait for hosts. units has time-outs that a low priority breaks.
-# Building the pinned etcd would take a fresh machine minutes.
-test: export HOSTS_ETCD = distribution
-test: venv ## all of the stages below, up to the first that fails (KEEP_GOING=1: to the last)
-	@BESIDE=sanity tools/stages.sh $(BUSY_STAGES) base '$(HOST_STAGES)'
+RUN_SUITES = $(BIN)/python tools/run_suites.py
+ON_LAST_COMMIT = $(if $(LANES),--lanes $(LANES)) $(if $(AGAIN),--again) $(if $(LIST),--list) --only $(SUITES)
 
-LINTERS := lint-python lint-types lint-yaml lint-ansible lint-docs
+# One lane has the hosts, and the other the suites that keep processors busy.
+test: venv ## what CI runs: linters, the tests without hosts, and the guide on three hosts
+	@$(RUN_SUITES) test --lanes 2
+
+.PHONY: gate test-all prepare
+gate: venv ## the suites that the changed paths need, on the last commit (BASE=COMMIT, LIST=1, SUITES='test-git ...', AGAIN=1, LANES=3)
+	@$(RUN_SUITES) gate --base '$(BASE)' $(ON_LAST_COMMIT)
+
+test-all: venv ## all suites, on the last commit, before a release; resumes (LIST, SUITES, AGAIN and LANES as for gate)
+	@$(RUN_SUITES) all $(ON_LAST_COMMIT)
+
+# what suites that run side by side would all install
+prepare: venv apt-lists base chromium
+
+##@ Suites (tests/suites.toml)
+LINTERS := lint-ansible lint-types lint-yaml lint-python lint-docs lint-suites
 .PHONY: $(LINTERS)
-lint: venv ## ruff, mypy, yamllint, ansible-lint, and what documentation and changelog must be
+lint: venv ## ruff, mypy, yamllint, ansible-lint, documentation, changelog, and the table of suites
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target $(LINTERS)
 
 lint-python:
@@ -65,6 +73,9 @@ lint-ansible:
 lint-docs:
 	$(BIN)/antsibull-changelog lint
 	$(BIN)/antsibull-docs lint-collection-docs --plugin-docs --validate-collection-refs=self .
+
+lint-suites:
+	$(BIN)/python tools/suites.py
 
 # Whole files, so that their fixtures are made once; in the order of testpaths, which begins with the slowest.
 PARALLEL := --numprocesses=2 --dist=loadfile --no-loadscope-reorder
@@ -108,7 +119,7 @@ chromium:
 	@command -v chromium-headless-shell chromium >/dev/null || DEBIAN_FRONTEND=noninteractive \
 		apt-get -qq -y --no-install-recommends install chromium-headless-shell fonts-inter >/dev/null
 
-.PHONY: test-upstream test-integration test-pythons
+.PHONY: test-upstream test-integration
 UPSTREAM := $(wildcard tests/integration/test_upstream*.py)
 test-upstream: venv apt-lists base ## upstream's fleetctl with our fleet, and our modules with upstream's fleet, built with Go
 	$(BIN)/pytest $(UPSTREAM) -m slow
@@ -116,12 +127,8 @@ test-upstream: venv apt-lists base ## upstream's fleetctl with our fleet, and ou
 test-integration: venv apt-lists base ## modules on etcd 3.5 to 3.7, built with Go; tools/hosts.py; the Vagrantfile
 	$(BIN)/pytest tests/integration -m slow $(addprefix --ignore=,$(UPSTREAM))
 
-test-pythons: venv ## ansible-test sanity and units on every Python here
-	@$(BIN)/python tools/run_ansible_test.py --every-python sanity
-	@$(BIN)/python tools/run_ansible_test.py --every-python units -- tests/unit/plugins/modules/ tests/unit/plugins/module_utils/
-
 .PHONY: test-faults test-faults-quick
-test-faults-quick: venv base ## some faults on three local hosts (part of make test)
+test-faults-quick: venv base ## some faults on three local hosts
 	$(BIN)/pytest tests/faults -m quick --durations=0
 
 test-faults: venv base ## every fault on three local hosts, and broken variants that must be found
@@ -162,7 +169,7 @@ test-firstboot: venv base pinned-etcd ## three hosts that get user-data and noth
 test-immutable: venv apt-lists base bundle ## hosts like Flatcar: applications, bundles that are new or bad, updates of the OS
 	$(BIN)/pytest -v -rP tests/immutable --ignore=tests/immutable/test_bundle.py
 
-test-immutable-road: venv apt-lists base bundle ## the stage molecule, with examples/gallery, on hosts like Flatcar
+test-immutable-road: venv apt-lists base bundle ## the suite molecule, with examples/gallery, on hosts like Flatcar
 	$(BIN)/molecule test --scenario-name immutable
 
 test-ignition: venv base bundle ## three hosts like Flatcar that get an Ignition document and nothing else become a cluster
@@ -224,6 +231,8 @@ test-quadlets: venv apt-lists base ## what podman's generator makes of Quadlets,
 	$(BIN)/pytest -rP tests/quadlets
 
 .PHONY: test-guide
+# Building the pinned etcd would take a fresh machine minutes.
+test-guide: export HOSTS_ETCD ?= distribution
 test-guide: venv apt-lists base ## the commands of docs/guide.md, by a user without root
 	$(BIN)/pytest -v tests/guide
 
@@ -267,46 +276,28 @@ test-docker: venv base pinned-etcd ## role docker with all it can, the firewall,
 	$(BIN)/molecule test --scenario-name docker
 	$(BIN)/pytest tests/engine
 
-.PHONY: test-releases test-trixie
-test-releases: venv base ## the stage releases with the newest ansible-core as well
-	$(BIN)/pytest tests/releases -v
-
+.PHONY: test-trixie
 test-trixie: export HOSTS_SUITE = trixie
 # Molecule keeps a scenario's state there, and the same scenarios may run on Debian 12 meanwhile.
 test-trixie: export ANSIBLE_HOME = $(HOME)/.ansible/trixie
-test-trixie: venv base pinned-etcd bundle ## all Molecule scenarios on hosts with Debian 13
-	$(BIN)/molecule test --all
+test-trixie: venv base pinned-etcd ## the scenarios that use the system's packages, on hosts with Debian 13
+	$(BIN)/molecule test $(addprefix --scenario-name ,default docker firstboot in_use)
 
 .PHONY: test-in-use
 test-in-use: venv base pinned-etcd ## a host with docker, containers, a proxy and a firewall joins, and is what it was after reset.yml
 	$(BIN)/molecule test --scenario-name in_use
 
-.PHONY: test-etcd
-test-etcd: venv base ## discovery, certificates, upgrades and losses of etcd on local hosts; test-etcd-NAME runs one file
+.PHONY: test-etcd test-etcd-core
+test-etcd: venv base ## discovery, certificates, upgrades and losses of etcd on local hosts
 	$(BIN)/pytest tests/daytwo
 
-test-etcd-%: venv base
-	$(BIN)/pytest -v tests/daytwo/test_$*.py
+test-etcd-core: venv base ## of those, members that are added, removed and lost
+	$(BIN)/pytest tests/daytwo/test_members.py tests/daytwo/test_lost_machines.py
 
-# Machines that are emulated in software keep all processors busy, and come near their time limits beside other suites.
-EMULATIONS := test-netboot test-vagrant-libvirt
-# Versions, systems and drivers beyond one of each kind, and the emulations.
-MATRICES := test-pythons test-releases test-integration test-trixie test-etcd-dnf test-project-drivers test-cloud \
-	test-immutable-road test-bundle $(EMULATIONS)
-# Every other target test-* is in the gate. Each file of test-etcd has hosts of its own, and so a result of its own.
-GATE = $(filter-out $(MATRICES) test-all test-etcd test-faults-quick,$(STAGES) sanity soak site \
-	$(filter-out $(STAGES),$(shell sed -n 's/^\(test-[a-z-]*\):.*\#\#.*/\1/p' Makefile)) \
-	$(patsubst tests/daytwo/test_%.py,test-etcd-%,$(wildcard tests/daytwo/test_*.py)))
-# test-releases has the hosts of the stage releases, and so cannot run beside it.
-RUN_SUITES = $(BIN)/python tools/run_suites.py $(if $(LANES),--lanes $(LANES)) $(if $(AGAIN),--again) --only $(SUITES) \
-	--prepare venv apt-lists base chromium --alone $(BUSY_STAGES) $(EMULATIONS) test-releases --
-
-.PHONY: gate test-all
-gate: venv ## all suites but matrices and emulations, on the last commit; resumes (SUITES='test-git ...', AGAIN=1, LANES=2)
-	@$(RUN_SUITES) $(GATE)
-
-test-all: venv ## the gate, and the matrices and emulations: for hours
-	@$(RUN_SUITES) $(GATE) $(MATRICES)
+CORES := test-backup-core test-healing-core test-network-core test-volumes-core
+.PHONY: test-backup-core test-healing-core test-network-core test-volumes-core
+$(CORES): test-%-core: venv apt-lists base
+	$(BIN)/pytest -v -m core tests/$*
 
 ##@ Measurements
 .PHONY: bench-up bench-again bench-failover bench-fleet bench-loop bench-deploy bench-services bench-etcd bench-scale bench-page bench-power bench-quadlets bench-network

@@ -19,7 +19,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import yaml
-from run_ansible_test import copy_files, is_ignored, project_files
+from checkout import project_files
+from run_ansible_test import copy_files, is_ignored
 
 ROOT = Path(__file__).resolve().parent.parent
 SITE = ROOT / "_site"

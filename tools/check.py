@@ -20,11 +20,11 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
+from checkout import ROOT, git, project_files
 from dependencies import Graph
-from run_ansible_test import ROOT, project_files
 
 #: The tests that need no hosts.
-FAST = ("tests/tools/", "tests/deploy/", "tests/fleet/", "tests/unit/")
+FAST = ("tests/tools/", "tests/deploy/", "tests/fleet/", "tests/supervisor/", "tests/unit/")
 #: Changes that concern every test.
 SETTINGS = ("pyproject.toml", "requirements/dev.txt")
 #: Tests that read all files of a kind, by the patterns of those files.
@@ -50,8 +50,10 @@ class Choice:
 
 def _git(root: Path, *arguments: str) -> str:
     """The output of git; "" when it fails."""
-    done = subprocess.run(["git", "-C", str(root), *arguments], capture_output=True, text=True, check=False)
-    return "" if done.returncode else done.stdout.strip("\0\n")
+    try:
+        return git("-C", root, *arguments).strip("\0\n")
+    except subprocess.CalledProcessError:
+        return ""
 
 
 def changed_files(root: Path, base: str) -> tuple[str, list[str]]:
@@ -89,7 +91,8 @@ def linters(changed: Sequence[str]) -> list[list[str]]:
     def matching(*patterns: str) -> list[str]:
         return [path for path in changed if any(fnmatch.fnmatch(path, pattern) for pattern in patterns)]
 
-    commands = [["ruff", "check", "--quiet"], ["ruff", "format", "--check", "--quiet"], ["mypy"]]
+    commands = [["ruff", "check", "--quiet"], ["ruff", "format", "--check", "--quiet"]]
+    commands += [["make", "--silent", "lint-types", "lint-suites"]]
     for command, paths in (
         (["yamllint", "--strict"], matching("*.yml", "*.yaml")),
         (["ansible-lint", "-q"], matching("roles/*.yml", "playbooks/*.yml", "examples/services/*.yml")),

@@ -25,8 +25,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import yaml
+from checkout import ROOT, project_files
 
-ROOT = Path(__file__).resolve().parent.parent
 # Controllers of every core that we support, and the hosts' oldest.
 VERSIONS = ("3.9", "3.10", "3.11", "3.12", "3.13")
 
@@ -52,18 +52,6 @@ sys.exit(subprocess.call([sys.executable, "-m", "pip", "install", "--quiet", *wa
 def say(text: str) -> None:
     """Prints one line of progress."""
     print(f"ansible-test: {text}", file=sys.stderr, flush=True)
-
-
-def project_files(root: Path) -> list[str]:
-    """Paths, relative to root, of the files that git tracks or would track if they were added."""
-    listed = subprocess.run(
-        ["git", "-C", str(root), "ls-files", "-z", "--cached", "--others", "--exclude-standard"],
-        check=True,
-        stdout=subprocess.PIPE,
-    )
-    paths = listed.stdout.decode().split("\0")
-    # a tracked file that was just deleted is still listed
-    return sorted({path for path in paths if path and os.path.lexists(root / path)})
 
 
 def shipped(paths: Sequence[str], build_ignore: Sequence[str]) -> list[str]:

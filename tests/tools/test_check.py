@@ -22,6 +22,8 @@ TREE = {
     "roles/etcd/defaults/main.yml": "",
     "roles/fleet/tasks/main.yml": "",
     "src/flotilla/fleetd/agent.py": "def run():\n    from ..common.unit.file import parse",
+    "src/flotilla/supervisor/engine.py": "",
+    "tests/supervisor/test_engine.py": "from flotilla.supervisor import engine",
     "tests/fleet/test_agent.py": "from flotilla.fleetd import agent",
     "tests/unit/conftest.py": f"import {PLUGINS}.plugin_utils._plan.units\n@pytest.fixture\ndef plan(): ...",
     "tests/unit/test_units.py": "def test_it(plan): ...",
@@ -55,7 +57,11 @@ def choice(root: Path, changed: str) -> check.Choice:
         ("roles/fleet/tasks/main.yml", "tools/test_tasks"),
         ("tests/unit/conftest.py", "unit/test_kv unit/test_other unit/test_units"),
         ("tests/unit/test_kv.py", "unit/test_kv"),
-        ("pyproject.toml", "fleet/test_agent tools/test_tasks unit/test_kv unit/test_other unit/test_units"),
+        ("src/flotilla/supervisor/engine.py", "supervisor/test_engine"),
+        (
+            "pyproject.toml",
+            "fleet/test_agent supervisor/test_engine tools/test_tasks unit/test_kv unit/test_other unit/test_units",
+        ),
     ],
 )
 def test_the_tests_that_depend_on_a_file_are_chosen(tmp_path: Path, changed: str, tests: str) -> None:

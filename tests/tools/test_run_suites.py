@@ -8,164 +8,179 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
-from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-import run_suites
 from support.commands import ROOT
 from support.wait import wait
 
 # "meet" passes only while "meet-too" runs, and the other way round.
 MAKEFILE = """\
+prepare:
 one two:
-\t@echo $@ >> ../ran
-\t@test ! -e ../break-$@ || { echo "the reason"; false; }
-\t@while test -e ../hold-$@; do sleep 0.1; done
+\t@echo $@ >> $$NOTES/ran
+\t@test ! -e $$NOTES/break-$@ || { echo "the reason"; false; }
+\t@while test -e $$NOTES/hold-$@; do sleep 0.1; done
 meet meet-too:
-\t@touch ../$@; timeout $$(cat ../patience) sh -c 'until test -e ../meet -a -e ../meet-too; do sleep 0.1; done'
+\t@cd $$NOTES; touch $@; timeout $$(cat patience) sh -c 'until test -e meet -a -e meet-too; do sleep 0.1; done'
 killed:
-\t@trap 'touch ../cleaned; exit' INT; kill -KILL $$PPID; for _ in $$(seq 900); do sleep 0.1; done
+\t@trap 'touch $$NOTES/cleaned; exit' INT; kill -KILL $$PPID; for _ in $$(seq 900); do sleep 0.1; done
 look:
-\t@echo changed > ../clone/code.py
-\t@echo $$(cat code.py) $${PYTEST_ADDOPTS:-all} >> ../ran
+\t@echo changed > $$NOTES/clone/code.py
+\t@echo $$(cat code.py) $${PYTEST_ADDOPTS:-all} >> $$NOTES/ran
 \t@echo 90 >> $$FLOTILLA_HOSTS_USAGE; echo 30 >> $$FLOTILLA_HOSTS_USAGE
 """
-SUITES = ("one", "two")
+TABLE = """\
+always = []
+harness = ["Makefile"]
+groups = { test = ["one", "two"] }
+paths = { "first.py" = ["one"], "second.py" = ["two"], "*.md" = [] }
+[suites]
+one = { budget = [2, 1] }
+two = { budget = [1, 1] }
+"""
 
 
-def commit() -> str:
+def commit(*changed, subject="Change"):
+    for name in changed:
+        with open(name, "a") as file:
+            file.write("# more\n")
     subprocess.run(["git", "add", "-A"], check=True)
-    subprocess.run(["git", "-c", "user.name=t", "-c", "user.email=t@example.org", "commit", "-qm", "t"], check=True)
-    return subprocess.run(["git", "rev-parse", "HEAD"], check=True, capture_output=True, text=True).stdout[:8]
+    subprocess.run(["git", "-c", "user.name=t", "-c", "user.email=t@example.org", "commit", "-qm", subject], check=True)
+
+
+def add_suites(*names, keys=""):
+    with open("tests/suites.toml", "a") as table:
+        table.writelines(f"{name} = {{ budget = [1, 1] {keys} }}\n" for name in names)
+    commit()
 
 
 @pytest.fixture(autouse=True)
-def first_commit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
-    (tmp_path / "clone").mkdir()
+def clone(tmp_path, monkeypatch):
+    (tmp_path / "clone/tests").mkdir(parents=True)
     monkeypatch.chdir(tmp_path / "clone")
+    monkeypatch.setenv("NOTES", str(tmp_path))
+    monkeypatch.setenv("FLOTILLA_GATE_CACHE", str(tmp_path / "cache"))
     subprocess.run(["git", "init", "-q"], check=True)
     Path("Makefile").write_text(MAKEFILE)
+    Path("tests/suites.toml").write_text(TABLE)
     Path("code.py").write_text("committed\n")
     Path(".gitignore").write_text("tests/output\n")
-    return commit()
+    commit("first.py", "second.py", subject="Release 1.0.0")
 
 
-def start(*arguments: str) -> subprocess.Popen[str]:
-    """Start the program in a process of its own, as it waits for any child, with its frozen copy beside the clone."""
+def start(*arguments):
+    """Start the program in a process of its own, as it waits for any child."""
     Path("../ran").write_text("")
-    program = f"import run_suites as r, sys; r.FROZEN = r.Path('{Path.cwd().parent}/frozen'); sys.exit(r.main())"
     return subprocess.Popen(
-        [sys.executable, "-c", program, *arguments],
-        env={**os.environ, "PYTHONPATH": str(ROOT / "tools")},
+        [sys.executable, ROOT / "tools/run_suites.py", *arguments],
+        env={name: value for name, value in os.environ.items() if not name.startswith("MAKE")},
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
-        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
     )
 
 
-def run(*arguments: str) -> tuple[int, list[str], str]:
+def run(*arguments):
     """Return the exit status, what the suites noted, and the output."""
     with start(*arguments) as process:
         said = process.communicate(timeout=120)[0]
     return process.returncode, sorted(Path("../ran").read_text().split()), said
 
 
-def recorded() -> list[tuple[str, str, str]]:
-    return [(result.suite, result.result, result.commit) for result in run_suites.read_results().values()]
-
-
-def test_a_failed_suite_stops_no_other_and_stays_red_on_the_same_code(first_commit: str) -> None:
+def test_the_tests_of_ci_run_each_time_on_the_files_as_they_are():
+    assert run("all")[0] == 0
+    Path("Makefile").write_text(MAKEFILE.replace("echo $@ >>", "echo new-$@ >>"))
+    assert run("test")[:2] == (0, ["new-one", "new-two"])
     Path("../break-one").touch()
-    status, ran, said = run(*SUITES)
-    assert (status, ran) == (1, ["one", "two"])
-    assert "the reason" in said
-    assert recorded() == [("one", "failed", first_commit), ("two", "passed", first_commit)]
+    status, ran, said = run("test")
+    assert (status, ran, "the reason" in said) == (1, ["new-one", "new-two"], True)
+    assert said.endswith("suites: 1 passed, 1 failed, 0 skipped\n")
+
+
+def test_the_gate_runs_what_has_changed_since_it_was_last_green():
+    commit("first.py")
+    commit("README.md")
+    assert run("gate")[:2] == (0, ["one"])
+    assert run("gate")[:2] == (0, [])
+    commit("second.py")
+    status, ran, said = run("gate")
+    assert (status, ran, "1 files have changed" in said) == (0, ["two"], True)
+    assert not subprocess.check_output(["git", "status", "--porcelain"])
+
+
+def test_a_chosen_base_or_a_part_of_the_gate_hides_no_change_from_the_next_run():
+    commit("first.py")
+    commit("second.py")
+    assert run("gate", "--base=HEAD~")[:2] == (0, ["two"])
+    commit("README.md")
+    assert "INCOMPLETE" in run("gate", "--only", "two")[2]
+    commit("README.md")
+    assert run("gate")[:2] == (0, ["one"])
+
+
+def test_a_failure_stays_on_its_commit_and_the_next_commit_has_to_pass():
+    commit("first.py", "second.py")
+    Path("../break-one").touch()
+    assert run("gate")[:2] == (1, ["one", "two"])
     Path("../break-one").unlink()
-    assert run(*SUITES)[:2] == run(*SUITES, "--only", "two")[:2] == (1, [])
+    assert run("gate")[:2] == run("gate", "--only", "two")[:2] == (1, [])
+    commit("README.md")
+    assert run("gate")[:2] == (0, ["one"])
 
 
-def test_a_new_run_is_green_only_when_all_of_it_has_run() -> None:
-    assert "GREEN" in run(*SUITES)[2]
-    assert "INCOMPLETE: 1 of 2" in run(*SUITES, "--again", "--only", "two")[2]
-    _status, ran, said = run(*SUITES)
-    assert (ran, "GREEN" in said) == (["one"], True)
+def test_a_result_is_void_only_when_the_suites_own_inputs_change():
+    assert run("all")[:2] == (0, ["one", "two"])
+    commit("README.md", "second.py")
+    assert run("all")[:2] == (0, ["two"])
+    commit("Makefile")
+    assert run("all")[:2] == (0, ["one", "two"])
+    assert run("all", "--again", "--only", "one")[:2] == (0, ["one"])
 
 
-def test_pages_and_results_void_no_result_and_code_voids_all() -> None:
-    run(*SUITES)
-    Path("README.md").write_text("not committed")
-    assert run(*SUITES)[:2] == (0, [])
-    commit()
-    assert run(*SUITES)[:2] == (0, [])
-    Path("code.py").write_text("other\n")
-    status, ran, said = run(*SUITES)
-    assert (status, ran, "code.py is not in it: commit first" in said) == (2, [], True)
-    commit()
-    assert run(*SUITES)[:2] == (0, ["one", "two"])
-
-
-def test_a_suite_sees_neither_later_edits_nor_settings_that_narrow_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_suite_sees_neither_later_edits_nor_settings_that_narrow_it(monkeypatch):
+    add_suites("look")
     monkeypatch.setenv("PYTEST_ADDOPTS", "-kone")
-    assert run("look")[:2] == (0, ["all", "committed"])
-    assert run_suites.read_results()["look"].processor_minutes == 2.0
+    status, ran, said = run("all", "--only", "look")
+    assert (status, ran, "2.0 of a processor" in said) == (0, ["all", "committed"], True)
 
 
-@pytest.mark.parametrize(("options", "status"), [((), 0), (("--lanes=1",), 1), (("--alone", "meet-too"), 1)])
-def test_suites_share_the_machine_unless_told_not_to(options: tuple[str, ...], status: int) -> None:
-    Path("../patience").write_text("1" if status else "60")
-    assert run("meet", "meet-too", *options)[0] == status
+@pytest.mark.parametrize(("lanes", "keys", "status"), [(2, "", 0), (1, "", 1), (2, ", alone = true", 1)])
+def test_suites_share_the_machine_unless_told_not_to(lanes, keys, status):
+    add_suites("meet")
+    add_suites("meet-too", keys=keys)
+    Path("../patience").write_text("0.5" if status else "60")
+    assert run("all", f"--lanes={lanes}", "--only", "meet", "meet-too")[0] == status
 
 
-@pytest.fixture
-def held() -> Iterator[subprocess.Popen[str]]:
-    """A run in which "one" has passed, and "two" does not end."""
+def test_an_interrupted_run_resumes():
     Path("../hold-two").touch()
-    with start(*SUITES, "--lanes=1") as process:
+    with start("all", "--lanes=1") as held:
         try:
             wait("the second suite", 60, lambda: "two" in Path("../ran").read_text())
-            yield process
+            assert "another run uses" in run("all")[2]
+            held.send_signal(signal.SIGINT)
+            assert held.wait(60) == 130
         finally:
-            Path("../hold-two").unlink(missing_ok=True)
-            process.communicate(timeout=60)
+            Path("../hold-two").unlink()
+    assert run("all")[:2] == (0, ["two"])
 
 
-def test_an_interrupted_run_resumes(held: subprocess.Popen[str], first_commit: str) -> None:
-    assert "another run uses" in run(*SUITES)[2]
-    held.send_signal(signal.SIGINT)
-    assert held.wait(60) == 130
-    assert recorded() == [("one", "passed", first_commit)]
-    Path("../hold-two").unlink()
-    assert commit() != first_commit
-    assert run(*SUITES)[:2] == (0, ["two"])
-    assert recorded() == [(suite, "passed", first_commit) for suite in SUITES]
-
-
-def test_a_suite_that_is_killed_has_no_result(first_commit: str) -> None:
-    status, _ran, said = run("one", "killed", "--lanes=1")
+def test_a_suite_that_is_killed_has_no_result():
+    add_suites("killed")
+    status, _ran, said = run("all", "--lanes=1", "--only", "one", "killed")
     assert (status, "killed: ended by signal 9" in said) == (130, True)
     wait("the clean-up of what the suite has started", 60, Path("../cleaned").exists)
-    assert recorded() == [("one", "passed", first_commit)]
+    assert "suites: 2 passed, 0 failed, 1 skipped" in run("all", "--only", "two")[2]
 
 
-def result(suite: str, ended: int, minutes: float, outcome: str = "passed") -> run_suites.Result:
-    return run_suites.Result(suite, outcome, "", "", datetime(2026, 1, 1, 1, ended, tzinfo=UTC), minutes, 0)
-
-
-def test_the_time_of_a_run_counts_lanes_once_and_pauses_not_at_all() -> None:
-    assert run_suites.count_busy_minutes([result("a", 10, 10), result("b", 5, 4), result("c", 50, 3)]) == 13
-
-
-def test_long_and_unknown_suites_start_first() -> None:
-    earlier = {"short": result("short", 0, 1), "long": result("long", 0, 9), "red": result("red", 0, 2, "failed")}
-    ordered = run_suites.order_suites(["short", "long", "new", "red", "lint"], ["lint"], earlier)
-    assert ordered == ["lint", "new", "red", "long", "short"]
-
-
-def test_bad_input_is_named() -> None:
-    assert "no suite is called three; choose from: one two" in run(*SUITES, "--only", "three")[2]
-    run(*SUITES)
-    run_suites.RESULTS.write_text("<<<<<<< HEAD\n")
-    assert "tests/results.csv, line 1" in run(*SUITES)[2]
+def test_bad_input_is_named_and_runs_nothing():
+    for arguments, cause in (
+        (["all", "--only", "three"], "no suite is called three; choose from: one two"),
+        (["gate", "--base=typo"], "bad revision 'typo"),
+        (["gate", "--base=HEAD"], "nothing would be tested"),
+    ):
+        status, ran, said = run(*arguments)
+        assert (status, ran, cause in said) == (2, [], True), said
+    Path("first.py").write_text("edited")
+    assert "first.py is not in it: commit first" in run("gate")[2]
