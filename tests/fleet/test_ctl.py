@@ -830,12 +830,11 @@ def test_nobody_listens(ctl: Ctl, tmp_path: Path) -> None:
 @pytest.mark.root
 def test_no_permission(ctl: Ctl, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     os.chmod(ctl.server.path, stat.S_IRUSR | stat.S_IWUSR)
-    pid = os.fork()
-    if pid == 0:  # pragma: no cover
-        os.setuid(65534)
-        os._exit(main(["--endpoint", f"unix://{ctl.server.path}", "list-units"]))
-    _pid, status = os.waitpid(pid, 0)
-    assert os.waitstatus_to_exitcode(status) == 1
+    os.seteuid(65534)
+    try:
+        assert main(["--endpoint", f"unix://{ctl.server.path}", "list-units"]) == 1
+    finally:
+        os.seteuid(0)
     err = capfd.readouterr().err
     assert "member of the group fleet (usermod -aG fleet USER, then log in again)" in err
     assert err.count("\n") == 1
