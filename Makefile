@@ -62,6 +62,7 @@ lint-python:
 
 lint-types:
 	$(BIN)/mypy
+	$(BIN)/mypy --python-version $(file <.python-version) tools
 
 lint-yaml:
 	$(BIN)/yamllint --strict .

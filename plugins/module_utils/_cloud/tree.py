@@ -160,9 +160,10 @@ def comments(text: str) -> list[int]:
     """Lines of a YAML document that hold comments, the header left out."""
     lines, end = [], 0
     for token in yaml.scan(text, Loader=yaml.SafeLoader):
-        gap = text[end : token.start_mark.index]
+        start, stop = _span(token)
+        gap = text[end:start]
         lines += [text.count("\n", 0, end + one.start()) + 1 for one in re.finditer("#.*", gap)]
-        end = token.end_mark.index
+        end = stop
     return [line for line in lines if line > 1]
 
 

@@ -188,7 +188,7 @@ def build_request(config: ContainerConfig, image: str, address: str, is_podman: 
     unset = [name for name, value in config.environment.items() if value is None]
     variables = [f"{name}={value}" for name, value in config.environment.items() if value is not None]
     ports = (*map(parse_port, config.expose), *config.ports)
-    body = {name: getattr(config, field) for field, name in _CONFIG.items()} | {
+    body: Json = {name: getattr(config, field) for field, name in _CONFIG.items()} | {
         "Image": image,
         "Entrypoint": None if config.entrypoint is None else config.entrypoint or [""],
         **({"Env": variables, "UnsetEnv": unset} if is_podman else {"Env": variables + unset}),
