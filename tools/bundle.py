@@ -25,7 +25,6 @@ import zipfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
-from ansible_collections.flotilla.cluster.plugins.module_utils._common.etcd_versions import DEFAULT as ETCD
 from ansible_collections.flotilla.cluster.plugins.module_utils._common.layout import BUNDLE, BUNDLE_PYTHON, Layout
 from ansible_collections.flotilla.cluster.plugins.plugin_utils import _bundle
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.from_git import ANSIBLE, ANSIBLE_REQUIREMENT
@@ -70,6 +69,7 @@ WANTED = (*PROGRAMS, *(f"python3-{name}" for name in LIBRARIES), "patchelf")
 #: What roles ask for, and any host with docker and sshd has.
 OF_THE_HOST = ("ca-certificates", "iptables", "openssh-client")
 #: What roles ask for, and the release of etcd stands for.
+ETCD = etcd_builds.VERSIONS[etcd_builds.PINNED]
 OF_ETCD = ("etcd-client", "etcd-server")
 _LEFT_OUT = shutil.ignore_patterns(
     "test",

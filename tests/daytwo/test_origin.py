@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.etcd_versions import DEFAULT
 from daytwo.etcd import ETCD_ONLY
 from support.etcd import free_port
 from support.etcd_builds import build
@@ -46,7 +47,7 @@ def test_a_new_cluster_gets_the_pinned_release_or_nothing(lab: Lab, mirror: Mirr
     mirror.offer(made.archive)
     lab.extra_vars["etcd_release_sha256"] = made.sha256
     said = lab.play(ETCD_ONLY, more=["--check"], etcd_release_mirror=mirror.url)
-    assert f"Would install etcd {made.version}" in words(said)
+    assert f"Would install etcd {DEFAULT}" in words(said)
     lab.play(ETCD_ONLY, etcd_release_mirror=mirror.url)
     assert lab.versions() == [made.version]
     assert lab.on(lab.hosts[0], "dpkg-query --show etcd-server 2>/dev/null || true") == ""

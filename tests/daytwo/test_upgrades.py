@@ -23,13 +23,13 @@ def two_minor_versions_at_once_are_refused(lab: Lab) -> None:
     use_release(lab, "3.6")
     # the ordinary play would not have members write what the next version needs
     assert "use the playbook etcd_upgrade.yml" in words(lab.play("site.yml", fails=True))
-    assert lab.versions() == ["3.5.35"] * 3
+    assert lab.versions() == [VERSIONS["3.5"]] * 3
 
 
 def an_upgrade_that_was_killed_is_left_to_itself(lab: Lab) -> None:
     """The version is on all hosts by then, and one member runs it."""
     lab.killed("roll_member | Wait for the whole cluster", "etcd_upgrade.yml")
-    mixed = ["3.5.35", "3.5.35", VERSIONS["3.6"]]
+    mixed = [VERSIONS["3.5"], VERSIONS["3.5"], VERSIONS["3.6"]]
     assert "use the playbook etcd_upgrade.yml" in words(lab.play("site.yml", fails=True))
     assert lab.versions() == mixed
     assert unchanged(lab.play("site.yml", **UNNAMED))

@@ -97,9 +97,9 @@ class OneEtcd:
 @pytest.mark.parametrize(
     ("status", "words"),
     [
-        (Status("3.6.14", 9, 9, 10), ["etcd: its database has 9 bytes, 90% of its quota"]),
+        (Status("3.6.18", 9, 9, 10), ["etcd: its database has 9 bytes, 90% of its quota"]),
         (Status("3.4.23", 1, 1, 10), ["etcd 3.4.23 is older"]),
-        (Status("3.6.14", 1, 1, 0), []),
+        (Status("3.6.18", 1, 1, 0), []),
         (None, []),
     ],
 )

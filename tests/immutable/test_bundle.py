@@ -18,7 +18,7 @@ from support import debian
 from support.commands import ROOT
 from support.lab import BUNDLES
 
-from flotilla.common.etcd_versions import DEFAULT
+from flotilla.common.etcd_versions import FLOORS
 from flotilla.common.layout import BUNDLE
 
 ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
@@ -35,9 +35,9 @@ ANSWERS = {
     "bin/btrfs version": "btrfs-progs v6",
     "bin/busybox echo works": "works",
     "bin/conntrack --version": "conntrack v1",
-    "bin/etcd --version": f"etcd Version: {DEFAULT}",
-    "bin/etcdctl version": f"etcdctl version: {DEFAULT}",
-    "bin/etcdutl version": f"etcdutl version: {DEFAULT}",
+    "bin/etcd --version": f"etcd Version: {FLOORS['3.6']}",
+    "bin/etcdctl version": f"etcdctl version: {FLOORS['3.6']}",
+    "bin/etcdutl version": f"etcdutl version: {FLOORS['3.6']}",
     "bin/haproxy -vv": "Running on OpenSSL",
     "bin/ip -V": "iproute2",
     "bin/keepalived --version": "Keepalived v2",

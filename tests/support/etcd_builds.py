@@ -21,13 +21,14 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._common import et
 
 from support import debian
 from support.commands import ROOT
-from support.go import go
+from support.go import LANGUAGE, go
 
 CACHE = Path(os.environ.get("ETCD_BUILDS") or debian.CACHE / "etcd-builds")
 LOCK = ROOT / "requirements/etcd"
 PINNED = etcd_versions.minor_of(etcd_versions.DEFAULT)
 """The minor version that a new cluster gets."""
-VERSIONS = {"3.5": "3.5.35", PINNED: etcd_versions.DEFAULT, "3.7": "3.7.3"}
+VERSIONS = etcd_versions.FLOORS
+"""A build needs no checksum of upstream's archive, so it can be newer than what a new cluster downloads."""
 PROGRAMS = {"etcd": "go.etcd.io/etcd/server/v3"} | {one: f"go.etcd.io/etcd/{one}/v3" for one in ("etcdctl", "etcdutl")}
 """The module of each program. The small main packages are etcd's own."""
 FOR_MOLECULE = ROOT / "tests/output/etcd.tar.gz"
@@ -51,6 +52,7 @@ def write_lock(folder: Path, version: str) -> None:
     for name in ("go.mod", "go.sum"):
         (folder / name).unlink(missing_ok=True)
     go(folder, "mod", "init", "flotilla.example/etcd")
+    go(folder, "mod", "edit", f"-go={LANGUAGE}")
     go(folder, "get", *(f"{module}@v{version}" for module in PROGRAMS.values()))
     for architecture in _ARCHITECTURES.values():
         go(folder, "list", "-deps", *PROGRAMS.values(), architecture=architecture)
@@ -59,7 +61,7 @@ def write_lock(folder: Path, version: str) -> None:
 def _compile(version: str, folder: Path, architecture: str) -> None:
     """Build the three programs into a folder, and put etcd's licence beside them."""
     with tempfile.TemporaryDirectory() as name:
-        source = LOCK if version == etcd_versions.DEFAULT else Path(name)
+        source = LOCK if version == VERSIONS[PINNED] else Path(name)
         if source != LOCK:
             write_lock(source, version)
         if go(source, "list", "-m", "-f={{.Version}}", PROGRAMS["etcd"], modules="readonly") != f"v{version}":

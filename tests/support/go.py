@@ -10,8 +10,9 @@ from pathlib import Path
 
 from support import debian
 
-# The newest etcd needs it. Any Go since 1.21 fetches it as a module and verifies its checksum.
-TOOLCHAIN = "go1.26.8"
+# Exact, so that the bundle always has the same bytes. Any Go since 1.21 fetches it as a module, and verifies it.
+TOOLCHAIN = "go1.27.5"
+LANGUAGE = TOOLCHAIN.removeprefix("go").rpartition(".")[0]
 
 
 def _launcher() -> str:

@@ -17,9 +17,9 @@ Version = tuple[int, int, int]
 
 # Of each minor version the oldest without the known faults that a scheduler on leases suffers from, and without the
 # gaps in permissions that were closed in 2026.
-FLOORS: dict[str, str] = {"3.5": "3.5.33", "3.6": "3.6.14", "3.7": "3.7.1"}
-# What is installed from a release when no version is given.
-DEFAULT = "3.6.14"
+FLOORS: dict[str, str] = {"3.5": "3.5.37", "3.6": "3.6.18", "3.7": "3.7.5"}
+# What is installed from a release when no version is given: the newest 3.6 of which ARCHIVES has both architectures.
+DEFAULT = "3.6.17"
 OLDEST, NEWEST = "3.4", "3.7"
 
 # SHA-256 of the release archives etcd-v<version>-linux-<architecture>.tar.gz, as upstream's SHA256SUMS has them.
@@ -27,6 +27,8 @@ ARCHIVES: dict[tuple[str, str], str] = {
     ("3.5.33", "amd64"): "5025b5b24d81a9616b6e284ccd439b9a3df055ef8fdcdc142af3ec8f6a3b3c95",
     ("3.6.14", "amd64"): "ffe840ff9295808e88cce2794a18a5ac87f12a5203c8314d0bf6aa119b41bac5",
     ("3.6.14", "arm64"): "fa1b80565ee6fc2df1ae6f57a508b221f3ecc7d591c317c581cd8281b0842b3e",
+    ("3.6.17", "amd64"): "5c6365e03d0c81f605458f3f9a115f6daaebca08d1fb42d3ab0f1a38fd30909c",
+    ("3.6.17", "arm64"): "cb49ad3c3a722957c8ddfd77870539f7db89d00c2a970c014dead2cb62792814",
     ("3.7.1", "amd64"): "e8cd3fa8064c98137c5dbd78b76f969417ace84efb83c481041d7a52ffdd8fb9",
     ("3.7.1", "arm64"): "d7e25e08f694b6ed7792fc7b7a891fe2c3f3d3dccfe2f3bfdb1547b0eb75b6da",
 }
@@ -152,10 +154,11 @@ def floor_warning(version: str) -> str:
     wanted = parse(floor) if floor else None
     if wanted is None or seen >= wanted:
         return ""
+    checksum = "" if archive_sum(floor, "amd64") else " -e etcd_release_sha256=SUM, from that release's SHA256SUMS"
     return (
-        f"etcd {version} is older than {floor}: it may revoke leases that are alive, answer renewals of leases that"
-        " are gone, and lets a user read and write beyond its permissions. The cluster works; for one that matters"
-        f" run etcd_upgrade.yml -e etcd_source=release -e etcd_release_version={floor}."
+        f"etcd {version} is older than {floor}: it may revoke leases that are alive, and lets a user read and write"
+        " beyond its permissions. The cluster works; for one that matters run etcd_upgrade.yml -e etcd_source=release"
+        f" -e etcd_release_version={floor}{checksum}."
     )
 
 

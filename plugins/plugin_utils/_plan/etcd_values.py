@@ -84,7 +84,7 @@ def release_problems(settings: Etcd, wanted: Release) -> list[str]:
     if not re.fullmatch(r"\d+\.\d+\.\d+[A-Za-z0-9.+-]*", wanted.version):
         problems.append(
             f"etcd_release_version is {wanted.version!r}: etcd_source is 'release', so give the version of the archive,"
-            " such as 3.6.14"
+            " such as 3.6.18"
         )
     if not re.match(r"(https://|file:///|/).+", wanted.url):
         problems.append(

@@ -1,7 +1,7 @@
 // What the original's packages are built from. They are older than Go's modules, so their requirements are named here.
 module flotilla.test/original-cloudinit
 
-go 1.21
+go 1.27
 
 require (
 	github.com/coreos/coreos-cloudinit v1.14.0

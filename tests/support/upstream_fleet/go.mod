@@ -1,7 +1,7 @@
 // What upstream's fleet 1.0.0 is built from. It is older than Go's modules, so its requirements are named here.
 module flotilla.test/upstream-fleet
 
-go 1.21
+go 1.27
 
 require (
 	github.com/coreos/etcd v3.3.27+incompatible

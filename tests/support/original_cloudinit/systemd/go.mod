@@ -1,3 +1,3 @@
 module github.com/coreos/go-systemd
 
-go 1.21
+go 1.27

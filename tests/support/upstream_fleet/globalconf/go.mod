@@ -1,3 +1,3 @@
 module github.com/rakyll/globalconf
 
-go 1.21
+go 1.27

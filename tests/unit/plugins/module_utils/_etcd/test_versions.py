@@ -27,19 +27,28 @@ def test_versions_are_read(text, numbers):
     assert versions.parse(text) == numbers
 
 
-@pytest.mark.parametrize("version", ["3.5.33", "3.6.14", "3.6.16", "3.7.1", "3.8.0", "4.0.0", "unknown"])
+@pytest.mark.parametrize("version", ["3.5.37", "3.6.18", "3.6.19", "3.7.5", "3.8.0", "4.0.0", "unknown"])
 def test_safe_versions_get_no_warning(version):
     assert versions.floor_warning(version) == ""
 
 
 @pytest.mark.parametrize(
     ("version", "floor"),
-    [("3.4.23-4+b4", "3.5.33"), ("3.5.30-2", "3.5.33"), ("3.6.13", "3.6.14"), ("3.7.0", "3.7.1"), ("3.3.25", "3.5.33")],
+    [("3.4.23-4+b4", "3.5.37"), ("3.5.36-2", "3.5.37"), ("3.6.17", "3.6.18"), ("3.7.4", "3.7.5"), ("3.3.25", "3.5.37")],
 )
 def test_others_are_warned_of(version, floor):
     warning = versions.floor_warning(version)
     assert warning.startswith(f"etcd {version} is older than {floor}: it may revoke leases")
-    assert warning.endswith(f"run etcd_upgrade.yml -e etcd_source=release -e etcd_release_version={floor}.")
+    assert f"run etcd_upgrade.yml -e etcd_source=release -e etcd_release_version={floor}" in warning
+
+
+def test_the_warning_asks_for_a_sum_only_if_the_upgrade_needs_one(monkeypatch):
+    monkeypatch.setitem(versions.FLOORS, "3.6", "3.6.99")
+    assert versions.floor_warning("3.6.1").endswith(
+        "=3.6.99 -e etcd_release_sha256=SUM, from that release's SHA256SUMS."
+    )
+    monkeypatch.setitem(versions.FLOORS, "3.6", versions.DEFAULT)
+    assert versions.floor_warning("3.6.1").endswith(f"etcd_release_version={versions.DEFAULT}.")
 
 
 def test_every_sum_is_one_and_every_default_has_one():
@@ -47,7 +56,7 @@ def test_every_sum_is_one_and_every_default_has_one():
     assert len(set(versions.ARCHIVES.values())) == len(versions.ARCHIVES)
     for architecture in ("amd64", "arm64"):
         assert versions.archive_sum(versions.DEFAULT, architecture)
-    assert versions.floor_warning(versions.DEFAULT) == ""
+    assert max((one for one, _ in versions.ARCHIVES if one.startswith("3.6.")), key=versions.parse) == versions.DEFAULT
 
 
 @pytest.mark.parametrize(

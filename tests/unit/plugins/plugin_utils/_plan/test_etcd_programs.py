@@ -28,11 +28,11 @@ def wanted(architecture: str = "x86_64", installed: str = "", **variables: t.Any
 
 def test_what_is_not_given_comes_from_the_table():
     found = wanted("aarch64", mirror="https://mirror.example/etcd/")
-    assert (found.version, found.name, found.kept) == ("3.6.14", "3.6.14-fa1b8056", False)
-    assert found.url == "https://mirror.example/etcd/v3.6.14/etcd-v3.6.14-linux-arm64.tar.gz"
-    assert found.sha256 == versions.ARCHIVES["3.6.14", "arm64"]
-    assert found.directory == "/opt/flotilla/etcd/3.6.14-fa1b8056"
-    assert wanted().sha256 == versions.ARCHIVES["3.6.14", "amd64"]
+    assert (found.version, found.name, found.kept) == ("3.6.17", "3.6.17-cb49ad3c", False)
+    assert found.url == "https://mirror.example/etcd/v3.6.17/etcd-v3.6.17-linux-arm64.tar.gz"
+    assert found.sha256 == versions.ARCHIVES["3.6.17", "arm64"]
+    assert found.directory == "/opt/flotilla/etcd/3.6.17-cb49ad3c"
+    assert wanted().sha256 == versions.ARCHIVES["3.6.17", "amd64"]
     given = wanted(version="3.4.5", url="/tmp/x.tar.gz", sha256="ab")
     assert (given.version, given.url, given.sha256) == ("3.4.5", "/tmp/x.tar.gz", "ab")
     assert wanted(version="3.6.99").sha256 == ""
@@ -51,7 +51,7 @@ def test_what_is_installed_is_kept_until_another_release_is_asked_for():
     assert found(installed="3.7.1") == ("3.7.1-e8cd3fa8", known, False)
     assert found(version="3.6.14", installed="3.7.1-e8cd3fa8")[0] == "3.6.14-ffe840ff"
     assert found(sha256="a" * 64, installed="3.7.1-e8cd3fa8")[0] == f"{versions.DEFAULT}-aaaaaaaa"
-    assert found()[0] == "3.6.14-ffe840ff"
+    assert found()[0] == "3.6.17-5c6365e0"
 
 
 def seen(number: int, target: str = "", **packages: str) -> Host:

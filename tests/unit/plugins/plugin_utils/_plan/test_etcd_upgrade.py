@@ -46,9 +46,9 @@ def test_steps_that_etcd_takes(present, target, flush):
 @pytest.mark.parametrize(
     ("present", "target", "words"),
     [
-        (("3.4.23",) * 3, "3.6.14", "run etcd 3.4, and etcd goes up one minor version at a time: go to 3.5.33 first"),
+        (("3.4.23",) * 3, "3.6.14", "run etcd 3.4, and etcd goes up one minor version at a time: go to 3.5.37 first"),
         (("3.5.33", "3.4.23"), "3.6.14", "m2 run etcd 3.4, and etcd goes up one minor version at a time"),
-        (("3.5.33",) * 3, "3.7.1", "go to 3.6.14 first"),
+        (("3.5.33",) * 3, "3.7.1", "go to 3.6.18 first"),
         (("3.5.16", "3.5.33", "3.5.33"), "3.6.14", "m1 run etcd 3.5.16: before 3.6 all members need 3.5.32 at least"),
         (("3.6.10",) * 3, "3.7.1", "need 3.6.11 at least"),
         (
