@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import os
 import re
@@ -16,8 +15,9 @@ from typing import Any
 
 from ..client.secrets import find_placeholders, make_placeholder
 from . import keys, program
+from .documents import read_documents
 from .install import ComposeError
-from .source import Source
+from .source import Source, find_name
 
 _UNSET = re.compile(r'The "(\w+)" variable is not set')
 # what everybody has left from older days
@@ -61,13 +61,6 @@ def _find_unknown_keys(source: Source, said: str) -> list[str]:
     return report.errors
 
 
-def _text_of(path: str) -> str:
-    # docker compose reads the file next, and reports what is wrong with it
-    with contextlib.suppress(OSError, ValueError), open(path, encoding="utf-8") as file:
-        return file.read()
-    return ""
-
-
 @dataclass(frozen=True)
 class Selection:
     """Which compose files are read, and with which variables.
@@ -88,24 +81,31 @@ class Selection:
     def _locate(self, path: str) -> str:
         return os.path.abspath(os.path.join(self.folder, os.path.expanduser(path)))
 
+    def _open_files(self, more_variables: Mapping[str, str]) -> tuple[dict[str, list[Any]], program.Compose]:
+        files = [file for path in self.paths for file in program.files_of(self._locate(path), self.variables)]
+        variables, env_files = {**self.variables, **more_variables}, [*map(self._locate, self.env_files)]
+        compose = program.Compose(files, self.name, variables, env_files)
+        return {path: read_documents(path) for path in files}, compose
+
     def open(self, more_variables: Mapping[str, str] = MappingProxyType({})) -> tuple[Source, program.Compose]:
         """Return the files as they are written, and docker compose for them. Raises ComposeError."""
-        files = [file for path in self.paths for file in program.files_of(self._locate(path), self.variables)]
+        files, compose = self._open_files(more_variables)
+
+        def fill(text: str, env_files: Sequence[str]) -> str:
+            project = self.read_name() if "COMPOSE_PROJECT_NAME" in text else "unnamed"
+            return compose.filled([text], project, env_files).get(text, text)
 
         def shown(path: str) -> str:
             return min(os.path.relpath(path, self.folder), os.path.relpath(path), path, key=len)
 
-        variables, env_files = {**self.variables, **more_variables}, [*map(self._locate, self.env_files)]
-        source = Source({path: _text_of(path) for path in files}, _text_of, shown)
-        return source, program.Compose(files, self.name, variables, env_files)
+        return Source(files, fill, shown), compose
 
-
-def read_name(selection: Selection) -> str:
-    """Return the name of the application, also while variables of its services are missing. Raises ComposeError."""
-    if selection.name:
-        return selection.name
-    source, compose = selection.open()
-    return compose.name_project(source.name)
+    def read_name(self) -> str:
+        """Return the application's name, also while variables of its services are missing. Raises ComposeError."""
+        if self.name:
+            return self.name
+        files, compose = self._open_files({})
+        return compose.name_project(find_name(one for documents in files.values() for one in documents))
 
 
 def _use_secrets(model: dict[str, Any], source: Source, secrets: Collection[str]) -> set[str]:

@@ -13,8 +13,6 @@ import re
 import subprocess
 import typing as t
 
-import yaml
-
 from ..client.secrets import find_placeholders, show_placeholders
 from .branches import Use, list_uses
 from .install import ComposeError, find_compose, find_newer_compose
@@ -34,6 +32,10 @@ _HINTS = {
     "dependency cycle detected": "remove one of these from depends_on or links",
     "additional propert": "correct or remove the key; keys that start with x- are ignored",
 }
+
+
+class NoFileError(ComposeError):
+    """A folder has no compose file."""
 
 
 def _named_files(folder: str, variables: t.Mapping[str, str]) -> list[str]:
@@ -58,7 +60,7 @@ def files_of(path: str, variables: t.Mapping[str, str]) -> list[str]:
     if named := _named_files(path, variables):
         return [os.path.normpath(os.path.join(path, name)) for name in named]
     if not (files := list_usual_files(path)):
-        raise ComposeError(f"{path} has no {NAMES[0]}: give the path of the file")
+        raise NoFileError(f"{path} has no {NAMES[0]}: give the path of the file")
     return files
 
 
@@ -108,8 +110,6 @@ class Compose:
         logged = [match for line in lines if (match := re.match(r'time=\S+ level=\w+ msg=(".*"|\S+)$', line))]
         if process.returncode:
             reason = " ".join(line for line in lines if not line.startswith("time="))
-            place = _no_yaml(self._files) if re.search(r"(^|\s)(yaml: |go-yaml load error)", reason) else ""
-            reason = f"{place} ({reason})" if place else reason
             hint = next((hint for words, hint in _HINTS.items() if words.lower() in reason.lower()), "correct the file")
             hint = "a secret cannot stand there, so use a variable that is none" if find_placeholders(reason) else hint
             reason = show_placeholders(reason)
@@ -180,7 +180,7 @@ class Compose:
         more += self._env_files or usual
         try:
             values = self._environment_of(asked, project, *(f"--env-file={path}" for path in more)) if asked else {}
-        except ComposeError:  # it has taken the files themselves, and only a warning depends on this
+        except ComposeError:  # a variable is missing, which docker compose reports when it reads the files
             return {}
         return {text: values[key] for key, text in asked.items()}
 
@@ -189,21 +189,6 @@ class Compose:
         text = json.dumps({"services": {"a": {"image": "a", "environment": environment}}}, ensure_ascii=False)
         words = ("--file=-", f"--project-directory={self.folder}", f"--project-name={project}", *words)
         return dict(self._config(words, text)[0]["services"]["a"]["environment"])
-
-
-def _no_yaml(paths: t.Iterable[str]) -> str:
-    """Where a file is no YAML, "" when all are. docker compose names no file, and often another line."""
-    for path in paths:
-        try:
-            with open(path, "rb") as stream:
-                for _event in yaml.parse(stream, yaml.SafeLoader):
-                    pass
-        except yaml.MarkedYAMLError as error:
-            line = f":{error.problem_mark.line + 1}" if error.problem_mark else ""
-            return f"{path}{line}: {error.problem}"
-        except yaml.YAMLError:
-            return f"{path}: not valid UTF-8 text"
-    return ""
 
 
 def _single(value: t.Any) -> t.Any:

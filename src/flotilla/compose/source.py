@@ -10,7 +10,7 @@ import os
 import re
 import typing as t
 
-import yaml
+from .documents import read_documents
 
 # what has another value once YAML has read it as a number or a date
 _NUMBER = re.compile(r"[-+.]?[0-9][0-9a-zA-Z_.+: -]*")
@@ -31,32 +31,6 @@ _QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*"|`[^`]*`|\$\([^)]*\)""", r
 _ENDS = re.compile("[&;|<>]")
 
 
-class _Texts(yaml.SafeLoader):
-    """Takes each value as the text that it is written as; anchors and merges keep their meaning."""
-
-
-_Texts.yaml_implicit_resolvers = {"<": yaml.SafeLoader.yaml_implicit_resolvers["<"]}
-
-
-def _plain(loader: _Texts, _tag: str, node: yaml.Node) -> t.Any:
-    """What has a tag such as !override."""
-    if isinstance(node, yaml.MappingNode):
-        return loader.construct_mapping(node, deep=True)
-    if isinstance(node, yaml.SequenceNode):
-        return loader.construct_sequence(node, deep=True)
-    return loader.construct_scalar(t.cast("yaml.ScalarNode", node))
-
-
-_Texts.add_multi_constructor("!", _plain)
-
-
-def _read(text: str) -> t.Any:
-    try:
-        return yaml.load(text, Loader=_Texts)
-    except yaml.YAMLError:  # docker compose has read it, so its own reader is the one that counts
-        return {}
-
-
 def inner(value: t.Any, path: t.Sequence[str]) -> t.Any:
     """Return the value at a path of keys in nested mappings; None if there is none."""
     for name in path:
@@ -68,61 +42,72 @@ def _listed(value: t.Any) -> list[t.Any]:
     return value if isinstance(value, list) else [value] if value else []
 
 
-class Source:
-    """The files of a deployment, with those that they bring in by ``include`` and ``extends``.
+def find_name(documents: t.Iterable[t.Any]) -> str:
+    """Return the project's name as the last of these documents that has one writes it, or ""."""
+    return str(next(filter(None, reversed([inner(one, ["name"]) for one in documents])), ""))
 
-    :param texts: by their paths; later ones count more
-    :param text_of: gives the text of another file, "" when it cannot be had
+
+class Source:
+    """The files of a deployment, with those that they bring in by ``include`` and ``extends``. Raises ComposeError.
+
+    :param files: the documents of each, by its path; later ones count more
+    :param fill: gives a text with the values of its variables, which may also come from the given files
     :param shown: gives the name under which messages tell of a file
-    :ivar name: of the project as it is written, or ""
     :ivar env_files: those from which included files may have variables
     """
 
     def __init__(
         self,
-        texts: t.Mapping[str, str],
-        text_of: t.Callable[[str], str] = lambda _path: "",
+        files: t.Mapping[str, t.Sequence[t.Any]],
+        fill: t.Callable[[str, t.Sequence[str]], str] = lambda text, _env_files: text,
         shown: t.Callable[[str], str] = str,
     ) -> None:
-        self._text_of, self._shown = text_of, shown
-        self._first = next(iter(texts), "")
+        self._fill, self._shown = fill, shown
+        self._first = next(iter(files), "")
         self._files: list[tuple[str, t.Any]] = []
         self.env_files: list[str] = []
-        for path, text in texts.items():
-            self._add(path, _read(text), os.path.dirname(self._first), ())
-        names = (inner(content, ["name"]) for path, content in reversed(self._files) if path in texts)
-        self.name = str(next(filter(None, names), ""))
+        for path, documents in files.items():
+            for content in documents:
+                self._add(path, content, os.path.dirname(self._first), ())
+
+    def _locate(self, folder: str, written: t.Any) -> str:
+        return os.path.normpath(os.path.join(folder, os.path.expanduser(self._fill(str(written), self.env_files))))
 
     def _add(self, path: str, content: t.Any, folder: str, above: tuple[str, ...]) -> None:
-        """Note a file behind what it brings in, whose paths begin in the folder."""
+        """Note a document behind what it brings in, whose paths begin in the folder."""
         for entry in _listed(inner(content, ["include"])) if path not in above else ():
             given = entry if isinstance(entry, dict) else {"path": entry}
             paths, homes, env_files = (
-                [os.path.normpath(os.path.join(folder, str(one))) for one in _listed(given.get(key))]
+                [self._locate(folder, one) for one in _listed(given.get(key))]
                 for key in ("path", "project_directory", "env_file")
             )
             for one in paths:
                 home = homes[0] if homes else os.path.dirname(paths[0])
                 self.env_files += env_files or [os.path.join(home, ".env")]
-                self._add(one, _read(self._text_of(one)), home, (*above, path))
+                for included in read_documents(one):
+                    self._add(one, included, home, (*above, path))
         for name in _pairs(inner(content, ["services"])):
-            bases = list(self._bases(path, content, name, folder))
-            self._files += [(place, {"services": {name: base}}) for place, base in reversed(bases)]
+            bases = self._list_bases(path, content, name, folder, ())
+            self._files += [(place, {"services": {name: base}}) for place, base in bases]
         self._files.append((path, content))
 
-    def _bases(self, path: str, content: t.Any, name: str, folder: str) -> t.Iterator[tuple[str, t.Any]]:
-        """The service that one extends, that which this one extends, and so on, each with its file."""
-        seen = set()
-        while (path, name) not in seen and (base := inner(content, ["services", name, "extends"])):
-            seen.add((path, name))
-            name = str(inner(base, ["service"]) or base)
-            if file := inner(base, ["file"]):
-                path = os.path.normpath(os.path.join(folder, str(file)))
-                content, folder = _read(self._text_of(path)), os.path.dirname(path)
-            yield path, inner(content, ["services", name])
+    def _list_bases(
+        self, path: str, content: t.Any, name: str, folder: str, seen: tuple[tuple[str, str], ...]
+    ) -> t.Iterator[tuple[str, t.Any]]:
+        """Yield the services that one extends, directly or not, each with its file; the farthest comes first."""
+        if (path, name) in seen or not (base := inner(content, ["services", name, "extends"])):
+            return
+        seen, documents = (*seen, (path, name)), [content]
+        name = self._fill(str(inner(base, ["service"]) or base), self.env_files)
+        if file := inner(base, ["file"]):
+            path = self._locate(folder, file)
+            documents, folder = read_documents(path), os.path.dirname(path)
+        for one in documents:
+            yield from self._list_bases(path, one, name, folder, seen)
+            yield path, inner(one, ["services", name])
 
     def contents(self) -> list[t.Any]:
-        """Return the content of each file, with all scalars as texts."""
+        """Return the content of each document, with all scalars as texts."""
         return [content for _path, content in self._files]
 
     def file_of(self, path: str) -> str:

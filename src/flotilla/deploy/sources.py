@@ -9,7 +9,7 @@ import os
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from ..compose.config import Config, Selection, read_config, read_name
+from ..compose.config import Config, Selection, read_config
 from ..compose.install import ComposeError
 from ..compose.project_name import find_plain_name
 from .errors import RefusedError
@@ -54,7 +54,7 @@ class Sources:
         ):
             return name
         try:
-            return read_name(self.selection) if self.compose else self.name
+            return self.selection.read_name() if self.compose else self.name
         except ComposeError as error:
             raise RefusedError(error.args) from None
 
@@ -64,6 +64,13 @@ class Sources:
         :param secrets: the names of those that the cluster has for the application
         """
         try:
-            return read_config(self.selection, secrets)
+            config = read_config(self.selection, secrets)
         except ComposeError as error:
             raise RefusedError(error.args) from None
+        # secrets are looked up by the name before the files can be read: under another one they would be missed
+        if config.name != (name := self.read_name()):
+            hint = 'write it as a plain "name:" at the top of the first file'
+            raise RefusedError(
+                [f"the application's name reads as {name}, and as {config.name} in the whole files: {hint}"]
+            )
+        return config

@@ -220,7 +220,7 @@ services:
         (["services: {a: {image: x, ports: [{target: 1, published: b}]}}"], 'services.a.ports: "b" is not a port'),
         (["services: {a: {image: x, healthcheck: {test: [CMD-SHELL]}}}"], "test: CMD-SHELL has no command: add"),
         (["services: {a: {image: x, volumes: [{type: bind, target: /a}]}}"], "volumes: /a has no source: specify"),
-        (["services: {a: {image: x"], "docker compose rejects the file: .*/0.yaml:1: .*: correct the file"),
+        (["services: {a: {image: x"], ".*/0.yaml:[12]: .*: correct the file"),
     ],
 )
 def test_what_is_wrong_is_told_with_the_cure(files: Files, texts: list[str], told: str) -> None:
@@ -444,7 +444,7 @@ def test_a_folder_with_what_is_added_for_this_place(files: Files) -> None:
 def test_a_file_that_is_no_yaml_is_named_with_its_line(files: Files) -> None:
     (files.folder / "compose.yaml").write_text("services:\n  a:\n    image: x\n    labels: {b: c\n  d: {image: x}\n")
     plan = files.plan("shop")
-    assert f"{files.folder}/compose.yaml:5: expected ',' or '}}', but got ':'" in plan.errors[0]
+    assert f"{files.folder}/compose.yaml:5: did not find expected ',' or '}}'" in plan.errors[0]
 
 
 def leaves(schema: dict[str, Any], root: dict[str, Any], path: str = "", seen: tuple[str, ...] = ()) -> Iterator[str]:

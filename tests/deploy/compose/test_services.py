@@ -32,7 +32,7 @@ def read(
         "name": "shop",
         "services": {name: {"image": name, "networks": DEFAULT, **one} for name, one in of.items()},
     }
-    return services.read(Project({**model, **top}, folder), Source({"c.yaml": ""}), known)
+    return services.read(Project({**model, **top}, folder), Source({"c.yaml": []}), known)
 
 
 def one(service: Service, folder: str = "/none", **top: t.Any) -> Service:
@@ -336,5 +336,5 @@ def test_services_that_are_built_from_the_same_have_one_image(tmp_path: pathlib.
 
 @pytest.mark.parametrize(("given", "told"), [(400, ["secrets"]), (0o400, []), ("0400", [])])
 def test_a_mode_that_an_old_docker_compose_has_read_as_decimal_is_told(given: t.Any, told: list[str]) -> None:
-    source = Source({"c.yaml": 'services: {a: {secrets: [other, {source: word, mode: "0400"}]}}'})
+    source = Source({"c.yaml": [{"services": {"a": {"secrets": ["other", {"source": "word", "mode": "0400"}]}}}]})
     assert [key for key, _sentence in source.changes("a", {"secrets": [{"source": "word", "mode": given}]})] == told

@@ -17,6 +17,7 @@ from ...client.secrets import SECRET_NAME, SecretChange
 from ...client.session import err, out
 from ...compose.extension import OURS
 from ...compose.install import ComposeError
+from ...compose.program import NoFileError
 from ...compose.source import Source
 from ...deploy import operations
 from ...deploy.apply import Options
@@ -49,8 +50,10 @@ def _check_generated(context: Context, names: Sequence[str]) -> None:
     """Raise CtlError for what the project shows must not be generated. The cluster checks what it knows."""
     try:
         source, local = _read_project(context, names)
-    except ComposeError:  # -p is given, and this folder has no compose file
+    except NoFileError:  # -p is given
         return
+    except ComposeError as error:
+        raise CtlError(str(error)) from None
     password = " ".join(map(str, source.values(OURS, "backup", "password")))
     known = {one.name for one in context.cluster.list_secrets(context.name)}
     for name in names:

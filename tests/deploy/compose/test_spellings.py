@@ -1,0 +1,64 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""However a compose file is spelled, it is read as docker compose reads it, or refused: never taken for empty."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from support.compose_files import Files
+
+from flotilla.client.secrets import make_placeholder
+from flotilla.deploy.errors import RefusedError
+from flotilla.deploy.sources import Sources
+
+SERVICE = {"image": "x", "command": "serve ${WORD:-changeme}"}
+SERVICES = f"services:\n  web: {json.dumps(SERVICE)}\n"
+PLAIN = f"name: store\n{SERVICES}"
+SPELLINGS = {
+    "tab before a comment": f"name: store\t# as in production\n{SERVICES}".encode(),
+    "tab after a colon": PLAIN.replace(": ", ":\t").encode(),
+    "JSON with tabs": json.dumps({"name": "store", "services": {"web": SERVICE}}, indent="\t").encode(),
+    "UTF-16": PLAIN.replace("\n", "\r\n").encode("utf-16"),
+    "byte order mark": PLAIN.encode("utf-8-sig"),
+    "two documents": f"name: other\n{SERVICES}---\n'name': store\n".encode(),
+    "anchor defined twice": f"x-a: &a other\nx-b: &a store\nname: *a\n{SERVICES}".encode(),
+    "unknown tag": f"x-a: [!!own 1, <<]\n{PLAIN}".encode(),
+    "variable in include": b"name: store\ninclude: ['${PART:-part}.yaml']",
+    "variable in extends": b"name: store\nservices: {web: {extends: {file: '${PART:-part}.yaml', service: '${S:-web}'}}}",
+}
+
+
+def write(files: Files, content: bytes) -> Sources:
+    (files.folder / "compose.yaml").write_bytes(content)
+    (files.folder / "part.yaml").write_text(SERVICES, "utf-16")
+    return Sources("", [str(files.folder)])
+
+
+@pytest.mark.parametrize("spelling", SPELLINGS)
+def test_the_name_finds_the_secrets_and_checks_see_what_is_written(files: Files, spelling: str) -> None:
+    sources = write(files, SPELLINGS[spelling])
+    config = sources.read_compose({"store": ["WORD"]}.get(sources.read_name(), []))
+    assert config.model["services"]["web"]["command"] == ["serve", make_placeholder("WORD")]
+    assert (config.name, config.source.commands("web")) == ("store", {"command": SERVICE["command"]})
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        (f"# one\n\t# two\n{PLAIN}", "compose.yaml:2: .* indent it with spaces"),
+        (f"x-a: {'[' * 600}{']' * 600}\n{PLAIN}", "compose.yaml: its values are nested too deeply"),
+        (f'x-a: "one\nname: other\nx-b: two"\n{SERVICES}', "name reads as other, and as shop in the whole files"),
+    ],
+    ids=["tab", "depth", "name"],
+)
+def test_what_only_docker_compose_can_read_is_refused(files: Files, text: str, error: str) -> None:
+    with pytest.raises(RefusedError, match=error):
+        write(files, text.encode()).read_compose()
+
+
+def test_a_broken_file_does_not_name_the_application_after_its_folder(files: Files) -> None:
+    with pytest.raises(RefusedError, match=r"compose\.yaml:\d"):
+        write(files, b"'name': store\nservices: {web").read_name()
