@@ -54,6 +54,7 @@ from ..spec.replica import OneOff
 from . import diagnosis, draining, resources
 from .containers import Containers
 from .engine import Engine
+from .engine_network import EngineNetwork
 from .factory import Factory
 from .figures import Meter
 from .guests import Guests
@@ -134,18 +135,18 @@ class Supervisor:
         self._announcer = announcer.Announcer(config.socket)
         self._known = View(settings, machine, metadata=config.metadata, etcd_hosts=_etcd_hosts(config))
         self._is_stale = True
-        self._vitals = Vitals(self._engine, self._is_cut_off, self._on_vitals)
+        self._network = EngineNetwork(self._engine, lambda: self._own, self._has_containers, self._repair_after_engine)
+        self._vitals = Vitals(self._engine, lambda: self._network.problem, self._is_cut_off, self._on_vitals)
         self._health_changed = asyncio.Event()
         self._own = Peer(socket.gethostname(), "", settings.address, settings.port)
         self._links: dict[str, Link] = {}
         self._tunnels: object = None
         """What the interface was last set to."""
-        self._engine_subnet = self._engine_error = ""
         self._certificate_groups: set[str] | None = None
         self._register = Job("join the cluster's network", self._do_register)
         self._publish = Job("tell other machines of its containers", self._do_publish, PUBLISH_INTERVAL)
         self._tunnel = Job("set up the tunnels", self._do_tunnel)
-        self._bridge = Job("make the network of its containers", self._do_bridge)
+        self._bridge = self._network.job
         self._probe = Job("probe the other machines", self._do_probe)
         self._prepare = Job("let the network's packets through", self._kernel.prepare)
         self._rules = Job("load the network's rules", lambda: self._kernel.load(self.view(), self._ports()), 0.25)
@@ -227,8 +228,7 @@ class Supervisor:
             self._certificates.kick()
 
     def _on_engine(self) -> None:
-        self._engine_subnet = ""
-        self._bridge.kick()
+        self._network.forget()
         self._prepare.kick()
 
     def _repair(self) -> None:
@@ -301,17 +301,13 @@ class Supervisor:
                 self._probe.kick()
             self._registry.save(LASTING / "peers.json", self._registry.keys.peer())
 
-    async def _do_bridge(self) -> None:
-        own = self._own
-        if not own.subnet or self._engine_subnet == own.subnet:
-            return
-        try:
-            self._engine_error = await self._engine.ensure_network(own, await mesh.uplink_mtu())
-        finally:
-            self._tunnels = None  # it may have taken the interface's address away
-            await self._tunnel.done()
-        self._prepare.kick()  # the engine may have put new rules ahead of ours
-        self._engine_subnet = own.subnet
+    def _has_containers(self) -> bool:
+        return any(one.pid and one.has_address for one in self._containers.leases.values())
+
+    async def _repair_after_engine(self) -> None:
+        self._tunnels = None  # it may have taken the interface's address away
+        await self._tunnel.done()
+        self._prepare.kick()  # and have put new rules ahead of ours
 
     async def _do_probe(self) -> None:
         links = await probe.measure(self._others(), self._mesh.mtu)
@@ -357,6 +353,7 @@ class Supervisor:
         return [f"{alias}:{self._settings.service_address(number)}" for alias, number in numbers.items()]
 
     async def _await_joinable(self, service: str) -> None:
+        await self._network.check()
         while self._why_not_joinable(service):
             # the release stores a service before its units, so this machine may only be late
             with suppress(e.EtcdError):
@@ -383,7 +380,7 @@ class Supervisor:
         await self._tell_others()
 
     def _why_not_joinable(self, service: str) -> str:
-        if not self._own.subnet or self._engine_subnet != self._own.subnet:
+        if not self._own.subnet or self._network.subnet != self._own.subnet:
             return f"this machine {self._register.error or self._bridge.error or 'has not joined the network yet'}"
         # a container of no service, as that of the preflight, reaches the resolver alone
         return (
@@ -439,7 +436,7 @@ class Supervisor:
             self._links |= await probe.measure(doubtful, self._mesh.mtu)
         errors = errors or [job.error for job in self._jobs if job.error]
         report = NetworkReport(
-            tuple(filter(None, (*errors, self._engine_error))),
+            tuple(filter(None, (*errors, self._network.outdated))),
             {application: tuple(dict.fromkeys(texts)) for application, texts in self._proxy.errors.items()},
             self._own.subnet,
             self._settings.service_range,
@@ -522,7 +519,7 @@ class Supervisor:
         works += [kernel.watch(self._repair), self._tick(), self._serve(sockets), self._silence.run()]
         works += [self._vitals.run(), self._watch_proxy(), self._replicas.run(), prune_images(self._engine)]
         works += [self._factory.files.watch(self._on_change), self._guests.job.run(), self._streams.run()]
-        works.append(self._meter.run())
+        works += [self._meter.run(), self._network.watch()]
         tasks = [asyncio.ensure_future(work) for work in (*works, stop.wait())]
         self._on_change()
         await _within(ETCD_SECONDS, self._tunnel.done())

@@ -382,6 +382,11 @@ class Engine:
         except (aiohttp.ClientError, ValueError, LookupError, TypeError) as error:
             raise OSError(f"the container engine does not answer: {error}") from None
 
+    async def has_network(self) -> bool:
+        """Whether the engine has the network that :meth:`ensure_network` makes, and not another of its name."""
+        known = await self._ask("GET", f"/networks/{ENGINE_NETWORK}")
+        return "flotilla" in ((known or {}).get("Labels") or {})
+
     async def ensure_network(self, own: Peer, mtu: int) -> str:
         """Have the engine's network with the machine's subnet, as the engine's present version needs it.
 

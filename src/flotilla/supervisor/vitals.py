@@ -119,11 +119,24 @@ def _pressure() -> str:
 
 
 class Vitals:
-    """``is_cut_off`` says whether no other machine answers through its tunnel; ``changed`` is called after changes."""
+    """Looks at the machine, and keeps its faults.
 
-    def __init__(self, engine: Engine, is_cut_off: Callable[[], bool], changed: Callable[[], None]) -> None:
-        self._engine, self._is_cut_off, self._changed = engine, is_cut_off, changed
+    :param network_problem: says why the engine lacks the containers' network, or ""
+    :param is_cut_off: says whether no other machine answers through its tunnel
+    :param changed: is called after changes
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        network_problem: Callable[[], str],
+        is_cut_off: Callable[[], bool],
+        changed: Callable[[], None],
+    ) -> None:
+        self._engine, self._network_problem = engine, network_problem
+        self._is_cut_off, self._changed = is_cut_off, changed
         self._faults, self._root, self._next_mount = Faults(), "", 0.0
+        self._is_engine_silent = False
 
     @property
     def faults(self) -> Mapping[str, str]:
@@ -135,7 +148,7 @@ class Vitals:
 
     @property
     def has_no_engine(self) -> bool:
-        return ENGINE in self._faults.current and ENGINE not in self.recovering
+        return ENGINE in self._faults.current and self._is_engine_silent
 
     def _see(self, kind: str, problem: str, begun: float) -> None:
         had, recovering = self._faults.current.get(kind), self.recovering
@@ -158,7 +171,9 @@ class Vitals:
                 await self._engine.ping(LASTS)
             except OSError:
                 problem = f"has a {name} that does not answer: see 'systemctl status {name}' there"
-            self._see(ENGINE, problem if os.path.lexists(SOCKET) else "", begun)
+            has_socket = os.path.lexists(SOCKET)
+            self._is_engine_silent = has_socket and bool(problem)
+            self._see(ENGINE, (problem or self._network_problem()) if has_socket else "", begun)
             await asyncio.sleep(LOOK_SECONDS)
 
     async def _watch_disks(self) -> None:

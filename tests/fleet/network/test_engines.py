@@ -3,6 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The network holds whatever the engine's version and firewall backend are. docker 29 is played."""
 
+import asyncio
 import json
 import os
 import stat
@@ -11,13 +12,15 @@ import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
+from unittest.mock import AsyncMock, patch
 
 import pytest
 from aiohttp import web
 from network_views import PEERS
 from support import debian
+from support.wait import wait_async
 
-from flotilla.supervisor import engine
+from flotilla.supervisor import engine, engine_network, vitals
 
 MODE = "com.docker.network.bridge.gateway_mode_ipv4"
 OLD = {"ServerVersion": "20.10.24+dfsg1"}
@@ -69,6 +72,43 @@ async def test_an_unused_network_is_made_anew_if_the_engine_needs_other_options(
 async def test_a_network_in_use_stays_and_what_no_rule_can_repair_is_named() -> None:
     assert (await changed(OLD, NEW, Containers={"id": {}}))[1] == ""
     assert "reboot" in (await changed(OLD, NFTABLES, Containers={"id": {}}))[1]
+
+
+@asynccontextmanager
+async def keeping(played: PlayedEngine) -> AsyncIterator[tuple[engine_network.EngineNetwork, vitals.Vitals]]:
+    """Yield the network of a machine without containers, once it is made, and the machine's vitals."""
+    network = engine_network.EngineNetwork(played, lambda: PEERS["a"], lambda: False, AsyncMock())
+    health = vitals.Vitals(AsyncMock(), lambda: network.problem, lambda: False, lambda: None)
+    with (
+        patch.object(engine_network, "LOOK_SECONDS", 0.01),
+        patch.object(engine_network.mesh, "uplink_mtu", AsyncMock(return_value=1500)),
+        patch.multiple(vitals, LOOK_SECONDS=0.01, LASTS=0.02, RECOVERY_FIRST=0.02, SOCKET=engine.SOCKET),
+    ):
+        tasks = [*map(asyncio.ensure_future, (network.job.run(), network.watch(), health._watch_engine()))]
+        try:
+            assert await network.job.done() == ""
+            yield network, health
+        finally:
+            for task in tasks:
+                task.cancel()
+            await asyncio.wait(tasks)
+
+
+async def test_a_network_that_was_pruned_is_made_again() -> None:
+    async with keeping(played := PlayedEngine(OLD)) as (network, health):
+        played.network = {}
+        await wait_async("the network", 5, lambda: played.network and network.subnet)
+        assert (played.made, health.faults) == (2, {})
+
+
+async def test_a_machine_has_a_fault_while_its_network_cannot_be_made() -> None:
+    async with keeping(played := PlayedEngine(OLD)) as (_network, health):
+        played.network = {"IPAM": {"Config": []}}
+        faults = await wait_async("the fault", 5, lambda: health.faults)
+        assert faults["engine"].endswith("has a network flotilla of somebody else: remove it")
+        assert not health.has_no_engine  # for which containers would be stopped by signals
+        played.network = {}
+        await wait_async("its end", 10, lambda: played.network and not health.faults)
 
 
 # what podman 4.3.1 has answered to the inspection of a container that was removed meanwhile
