@@ -62,6 +62,7 @@
         - name: reboot_machine | Move the machine's units to other machines
           flotilla.cluster.fleet_machine:
             drained: true
+            move_volumes: false
             allow_downtime: true
             timeout: "{{ drain_timeout | default(300) }}"
           register: __reboot_drain

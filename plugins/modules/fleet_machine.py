@@ -30,7 +30,7 @@ options:
         wait for the end of the drain, which is what a reboot needs.
       - Writable folders of the machine never move by themselves; see M(flotilla.cluster.volume).
     type: bool
-    default: false
+    default: true
   metadata:
     description:
       - Metadata to set. An empty value removes a key; keys that are not named stay.
@@ -110,7 +110,7 @@ def main() -> None:
             **FLEET_ARGUMENTS,
             "machine": {"type": "str"},
             "drained": {"type": "bool"},
-            "move_volumes": {"type": "bool", "default": False},
+            "move_volumes": {"type": "bool", "default": True},
             "metadata": {"type": "dict", "default": {}},
             "wait": {"type": "bool", "default": True},
             "allow_downtime": {"type": "bool", "default": False},

@@ -5,8 +5,9 @@
 """``flotilla volume`` and drains on a real etcd, with real leaders and agents; machines only pretend to copy."""
 
 import json
+from argparse import Namespace
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 import pytest
 from release_cluster import SECONDS, Task
@@ -14,6 +15,8 @@ from shop import Shop
 from support.wait import wait
 
 from flotilla.cli.fleetctl.main import main as fleetctl
+from flotilla.cli.flotilla.context import Context
+from flotilla.cli.flotilla.web import Upstream
 from flotilla.common.volumes import MoveRequest, Volume
 from flotilla.fleetd.agent import agent
 from flotilla.fleetd.volumes import store
@@ -180,6 +183,21 @@ def test_the_next_leader_finishes_a_move(shop: Shop) -> None:
 def test_a_drain_takes_volumes_along(shop: Shop, flags: list[str], status: int, places: tuple[str, ...]) -> None:
     assert fleetctl(["drain", *flags, "core-a"]) == status
     assert runs_on(shop) in places
+
+
+def test_the_pages_drain_takes_volumes_along(shop: Shop) -> None:
+    with closing(Context(Namespace())) as context:
+
+        def drain(query: str) -> int:
+            path = f"/fleet/v1/machines/{'a' * 32}/drain{query}"
+            connection, response = Upstream(context.session).request("POST", path, SECONDS)
+            with closing(connection):
+                return response.status
+
+        assert drain("") == 204
+        wait("the unit on another machine", SECONDS, lambda: runs_on(shop) in ("b", "c"), pause=0.05)
+        assert drain("?volumes=kept") == 400
+    assert records(shop)["shop_data"].machine[0] == runs_on(shop)
 
 
 def test_a_drain_for_a_reboot_does_not_wait_for_a_finished_migration(

@@ -117,14 +117,15 @@ class FleetApi:
             operations.append({**operation, "path": f"/{machine}/metadata/{key}"})
         self._only_ours("PATCH", "/machines", "change metadata", operations)
 
-    def set_drain(self, machine: str, draining: bool, move_volumes: bool = False, others: Iterable[str] = ()) -> None:
+    def set_drain(self, machine: str, draining: bool, move_volumes: bool = True, others: Iterable[str] = ()) -> None:
         """Moves all units off a machine and places none there, or ends that.
 
         :param move_volumes: whether the volumes of those units go to other machines, as far as they can
         :param others: ids of machines that are about to be drained too, and so get no volumes
         """
-        query = "?volumes=move" + "".join(f"&with={path_part(one)}" for one in others if one != machine)
-        path = f"/machines/{path_part(machine)}/drain{query if draining and move_volumes else ''}"
+        query = f"?volumes={'move' if move_volumes else 'keep'}"
+        query += "".join(f"&with={path_part(one)}" for one in others if one != machine)
+        path = f"/machines/{path_part(machine)}/drain{query if draining else ''}"
         self._only_ours("POST" if draining else "DELETE", path, "drain machines")
 
     def files(self) -> list[str]:

@@ -265,11 +265,14 @@ class Handlers:
         return web.Response(text=text, headers={"X-Exit-Status": str(code), "X-Machine-ID": machine})
 
     async def set_drain(self, request: web.Request) -> web.Response:
+        """Begin or end a drain. Volumes move with their units, unless the query has ``volumes=keep``."""
         machine, draining = request.match_info["machine"], request.method == hdrs.METH_POST
+        if (volumes := request.query.get("volumes", "move")) not in ("move", "keep"):
+            raise ApiError(400, "volumes must be move or keep")
         CONNECTION.get().what = f"machine={quote(machine)}"
         if draining and not is_machine_id(machine):  # one that is switched off may be told not to come back
             await self._present(machine)
-        if draining and request.query.get("volumes") == "move":
+        if draining and volumes == "move":
             try:  # first, so that their units run on during the first copy
                 await self.registry.volumes.drain(machine, request.query.getall("with", []))
             except RefusedError as error:

@@ -720,7 +720,7 @@ def look(units: t.Sequence[dict[str, t.Any]] = (), *found: dict[str, str]) -> li
     ]
 
 
-DRAIN = Exchange("POST", f"/fleet/v1/machines/{M1}/drain", status=204)
+DRAIN = Exchange("POST", f"/fleet/v1/machines/{M1}/drain?volumes=move", status=204)
 # A repeated drain first looks for replicas whose final backup has failed.
 NONE_KEPT = look()[0]
 HERE = placed("a.service", "launched", "launched")
@@ -835,6 +835,8 @@ def test_check_mode_only_looks_at_the_machine(run_module, api):
 
 def test_upstreams_fleet_cannot_drain(run_module, api):
     gone = {"error": {"code": 404, "message": ""}}
-    server = api(one_machine(), Exchange("POST", f"/fleet/v1/machines/{M1}/drain", status=404, answer=gone))
+    server = api(
+        one_machine(), Exchange("POST", f"/fleet/v1/machines/{M1}/drain?volumes=move", status=404, answer=gone)
+    )
     result = run_module("fleet_machine", endpoint=server.url, machine="f", drained=True)
     assert "this fleetd cannot drain machines: it has no such resource" in result["msg"]
