@@ -27,7 +27,7 @@ class _Loader(Composer, SafeConstructor, BaseResolver):
         parser = _Parser(content)
         self.check_event, self.peek_event, self.get_event = parser.check_event, parser.peek_event, parser.get_event
 
-    def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
+    def compose_node(self, parent: Any, index: Any) -> Any:
         if not self.check_event(yaml.AliasEvent):
             self.anchors.pop(self.peek_event().anchor, None)  # YAML lets an anchor be defined again; PyYAML does not
         return super().compose_node(parent, index)
@@ -46,7 +46,7 @@ def parse_documents(path: str, content: bytes | str) -> list[Any]:
     """Return the documents of a file's content; later ones override earlier ones. Raises ComposeError."""
     try:
         loader, documents = _Loader(content), []
-        while loader.check_data():
+        while loader.check_node():
             documents.append(loader.get_data())
     except yaml.MarkedYAMLError as error:
         line = f":{error.problem_mark.line + 1}" if error.problem_mark else ""

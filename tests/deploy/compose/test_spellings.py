@@ -3,8 +3,6 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """However a compose file is spelled, it is read as docker compose reads it, or refused: never taken for empty."""
 
-from __future__ import annotations
-
 import json
 
 import pytest
@@ -27,7 +25,7 @@ SPELLINGS = {
     "anchor defined twice": f"x-a: &a other\nx-b: &a store\nname: *a\n{SERVICES}".encode(),
     "unknown tag": f"x-a: [!!own 1, <<]\n{PLAIN}".encode(),
     "variable in include": b"name: store\ninclude: ['${PART:-part}.yaml']",
-    "variable in extends": b"name: store\nservices: {web: {extends: {file: '${PART:-part}.yaml', service: '${S:-web}'}}}",
+    "variable in extends": b"name: store\nservices: {web: {extends: {file: '${P-part}.yaml', service: '${S-web}'}}}",
 }
 
 
