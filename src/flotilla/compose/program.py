@@ -102,7 +102,7 @@ class Compose:
             cwd=self.folder,
             env=self._environment,
             capture_output=True,
-            text=True,
+            encoding="utf-8",
             check=False,  # its message becomes a ComposeError below
             timeout=_SECONDS,
         )

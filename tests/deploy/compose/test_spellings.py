@@ -4,8 +4,12 @@
 """However a compose file is spelled, it is read as docker compose reads it, or refused: never taken for empty."""
 
 import json
+import os
+import subprocess
+import sys
 
 import pytest
+from support.commands import ROOT
 from support.compose_files import Files
 
 from flotilla.client.secrets import make_placeholder
@@ -60,3 +64,10 @@ def test_what_only_docker_compose_can_read_is_refused(files: Files, text: str, e
 def test_a_broken_file_does_not_name_the_application_after_its_folder(files: Files) -> None:
     with pytest.raises(RefusedError, match=r"compose\.yaml:\d"):
         write(files, b"'name': store\nservices: {web").read_name()
+
+
+def test_values_do_not_depend_on_the_locale(files: Files) -> None:
+    write(files, "services: {web: {image: x, user: Zoë}}".encode())
+    script = "from flotilla.deploy.sources import Sources; print(ascii(Sources('', ['.']).read_compose().model))"
+    variables = {**os.environ, "LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONPATH": str(ROOT / "src")}
+    assert rb"'Zo\xeb'" in subprocess.check_output([sys.executable, "-c", script], cwd=files.folder, env=variables)
