@@ -21,7 +21,7 @@ from typing import Any
 import figures
 
 ROOT = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "tests"), str(ROOT / "tools")]
+sys.path[:0] = [str(ROOT / folder) for folder in ("src", "tests", "tools")]
 
 from localhosts import guest  # noqa: E402
 from localhosts.plan import HostsError  # noqa: E402

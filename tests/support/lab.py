@@ -17,7 +17,7 @@ import re
 import subprocess
 import sys
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Self
@@ -30,6 +30,10 @@ from localhosts import guest
 from localhosts.plan import Cluster
 from localhosts.system import Progress
 
+from flotilla.cli.fleetctl.commands import GLOBAL_FLAGS
+from flotilla.client.flags import Options
+from flotilla.client.session import Session
+from flotilla.common.unit.records import Machine
 from support import etcd_builds
 from support.commands import ROOT
 from support.wait import wait
@@ -358,6 +362,25 @@ class Lab:
         asked = host or next(filter(self.is_on, self.hosts))
         return self.on(asked, f"fleetctl {arguments}", check=check)
 
+    @contextlib.contextmanager
+    def connect(self, host: str = "") -> Iterator[Session]:
+        """Yield a session with fleetd on a host, by default the first that is on. Its requests raise CtlError.
+
+        It uses the host's socket as that shows below /proc. Nothing is started for it, so poll with this.
+        """
+        asked = host or next(filter(self.is_on, self.hosts))
+        init = guest.life(guest.Place(self.cluster, asked)).init
+        assert init, f"{asked} is off"
+        options = Options(GLOBAL_FLAGS)
+        options.put("endpoint", f"unix:///proc/{init.pid}/root/run/fleet.sock")
+        with contextlib.closing(Session(options)) as session:
+            yield session
+
+    def machines(self) -> list[Machine]:
+        """The machines that fleet lists."""
+        with self.connect() as session:
+            return session.client.machines()
+
     def unit_files(self) -> list[dict[str, str]]:
         """Name, hash and desired state of every unit that fleet has."""
         return list(json.loads(self.fleetctl("list-unit-files --format=json --fields=unit,hash,dstate")))
@@ -368,13 +391,12 @@ class Lab:
         self.start()
         for host in off:
             self.on(host, "systemctl is-system-running --wait", check=False)
-        listed = "list-machines --no-legend"
-        wait("all machines", 180, lambda: len(self.fleetctl(listed).splitlines()) == len(self.hosts))
+        wait("all machines", 180, lambda: len(self.machines()) == len(self.hosts))
 
     def active(self, unit: str, asked: str = "") -> list[str]:
         """The hosts on which a unit is active, according to fleet on the host ``asked``."""
-        states = json.loads(self.fleetctl("list-units --format=json --fields=unit,machine,active", asked))
-        ids = [state["machine"] for state in states if (state["unit"], state["active"]) == (unit, "active")]
+        with self.connect(asked) as session:
+            ids = [state.machine_id for state in session.client.states(unit) if state.active == "active"]
         return [host for host in self.hosts if self.machine_id(host) in ids]
 
 

@@ -29,15 +29,17 @@ from localhosts import plan
 
 from support import debian
 from support.commands import ROOT, done
-from support.lab import Lab
+from support.lab import MONITOR, Lab
 from support.podman import PODMAN
 from support.wait import wait
 
 PREFIX = "node-"
 HOSTS = [plan.host_name(PREFIX, number) for number in (1, 2, 3)]
 COPIES = debian.CACHE / "clusters"
+#: Copies of each kind that stay. Checkouts with different sources share the cache, and would void each other's.
+KEPT = 3
 #: What decides about the hosts' disks.
-_SOURCES = ("playbooks", "plugins", "roles", "src", "tests/support")
+_SOURCES = ("playbooks", "plugins", "roles", "src", "tests/support/podman.py", "tests/support/restored.py")
 # The hosts are gone once this has failed, and no test has yet begun that would keep their logs.
 _REQUIRE_CLEAN_BOOT = """systemctl is-system-running --wait && exit
 for unit in $(systemctl --failed --plain --no-legend | cut -d' ' -f1); do
@@ -77,7 +79,8 @@ def restore(folder: Path, set_up: Callable[[Lab], None] = set_up_with_docker) ->
         place = COPIES / name / set_up.__name__
         copy = place / _digest_sources(lab)
         if not copy.exists():
-            shutil.rmtree(place, ignore_errors=True)
+            for old in sorted(place.glob("*"), key=lambda path: path.stat().st_mtime)[: 1 - KEPT]:
+                shutil.rmtree(old)
             _make_copy(lab, set_up, copy)
         # also after a set-up, so that a test finds the same whichever suite came first
         lab.down()
@@ -85,7 +88,7 @@ def restore(folder: Path, set_up: Callable[[Lab], None] = set_up_with_docker) ->
         lab.up()
         lab.on_all(_REQUIRE_CLEAN_BOOT)
         lab.revive()
-        wait("machines that are ready", 60, lambda: lab.fleetctl("list-machines --fields=state").count("ready") == 3)
+        wait("machines that are ready", 60, lambda: [one.faults for one in lab.machines()] == [()] * len(HOSTS))
         yield lab
 
 
@@ -107,7 +110,7 @@ def _digest_sources(lab: Lab) -> str:
     """Return a name for all that a copy depends on: sources, image, addresses, and the day, as certificates age."""
     planned = lab.prepare()
     digest = hashlib.sha256(f"{planned.subnet} {planned.hosts[0].layers} {datetime.date.today()}".encode())
-    digest.update(lab.variables.get("etcd_release_sha256", "").encode())
+    digest.update(lab.variables.get("etcd_release_sha256", "").encode() + str(MONITOR).encode())
     listed, _ = done("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", *_SOURCES, timeout=60)
     for name in sorted(listed.split("\0")):
         if (ROOT / name).is_file():
@@ -121,6 +124,7 @@ def _make_copy(lab: Lab, set_up: Callable[[Lab], None], copy: Path) -> None:
     with ThreadPoolExecutor() as pool:
         list(pool.map(lab.stop, lab.hosts))
     draft = copy.with_suffix(".draft")
+    shutil.rmtree(draft, ignore_errors=True)
     (draft / "controller").mkdir(parents=True)
     _copy(clusters.directory(lab.cluster), draft / "hosts")
     for name in ("pki", "host_vars"):

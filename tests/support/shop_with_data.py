@@ -18,6 +18,9 @@ from typing import Any
 
 import pytest
 
+from flotilla.client.applications import Cluster
+from flotilla.common.volume_moves import describe
+from flotilla.common.volumes import RECORDED, STANDBY
 from support import peers
 from support.lab import Lab, changes
 from support.project_folder import Project
@@ -40,12 +43,15 @@ DESCRIBED = """stat -c '%u %g %a' .; stat -c '%n %u %g %a %h %N' odd/*; md5sum o
 python3 -c 'import os; print(os.getxattr("odd/a", "user.note"))'"""
 
 
-@shared
-def lab(folder: Path) -> Iterator[Lab]:
+def make_hosts(folder: Path) -> Iterator[Lab]:
+    """Yield hosts that can run LEDGER."""
     with restore(folder, set_up_with_podman_on_the_third) as made:
         peers.prepare(made)
         made.on_all("cat >/usr/local/lib/ledger.py", stdin=(HERE / "ledger.py").read_text())
         yield made
+
+
+lab = shared(make_hosts)
 
 
 class Shop(Project):
@@ -64,7 +70,7 @@ class Shop(Project):
         )
 
     def rows(self) -> list[dict[str, Any]]:
-        """Return all rows of ``volume ls``."""
+        """Return all rows of ``volume ls``, which has every machine measure its data and corrects the records."""
         listed = self.flotilla("volume", "ls", "--format=json")
         return json.loads(listed[re.search(r"(?m)^\[", listed).start() :])  # ssh may name a dead host
 
@@ -72,13 +78,36 @@ class Shop(Project):
         """Return by name those that have a record."""
         return {one["name"]: one for one in self.rows() if one["kind"] == "volume"}
 
+    def records(self) -> dict[str, dict[str, Any]]:
+        """Return by name the volumes of all applications as the cluster knows them. It asks no machine: poll this."""
+        with self.lab.connect() as session:
+            return {
+                one.volume.name: describe(one) for one in Cluster(session).volume_statuses() if one.kind == RECORDED
+            }
+
     def list_aside(self, volume: str = "shop_data") -> list[str]:
         """Return the names of what was set aside of a volume, the oldest first."""
         return sorted(name for name in self.volumes() if name.startswith(f"{volume}.aside-"))
 
+    def await_aside(self, count: int = 1) -> list[str]:
+        """Return the sorted names of all that was set aside, once the cluster has recorded so many by itself."""
+
+        def list_names() -> list[str]:
+            names = sorted(name for name in self.records() if ".aside-" in name)
+            return names if len(names) >= count else []
+
+        return wait("data that were set aside", 120, list_names, pause=0.5)
+
+    def keep_to(self, *hosts: str) -> dict[str, Any]:
+        """Return the keys that keep a service on these hosts. A later call changes the hosts of all such services."""
+        with self.lab.connect() as session:
+            for host in self.lab.hosts:
+                session.client.patch_metadata(self.lab.machine_id(host), {"chosen": "yes" if host in hosts else "no"})
+        return {"deploy": {"placement": {"constraints": ["node.labels.chosen == yes"]}}}
+
     def await_standby(self, seconds: float = 90) -> str:
         """Return the host of the standby, once a failover to it would work."""
-        return wait("a standby", seconds, lambda: self.volumes()[f"{self.name}_data"]["standby"], pause=2)
+        return wait("a standby", seconds, lambda: self.records()[f"{self.name}_data"]["standby"], pause=0.5)
 
     def follow(self, message: str, verb: str, *more: str, fails: bool = False) -> str:
         """Run the command with this verb that a message advises, with the folder ./saved where it says FOLDER."""
@@ -93,7 +122,7 @@ class Shop(Project):
         return [changes(self.lab.play(self.folder / "play.yml", more=more)) for more in (["--check"], [], [])]
 
     def host(self, volume: str = "shop_data") -> str:
-        return str(self.volumes()[volume]["machine"])
+        return str(self.records()[volume]["machine"])
 
     def sh(self, service: str, script: str) -> str:
         return self.flotilla("exec", "-T", service, "sh", "-c", script).strip()
@@ -104,22 +133,19 @@ class Shop(Project):
 
 @pytest.fixture
 def shop(lab: Lab, tmp_path: Path) -> Iterator[Shop]:
-    yield (made := Shop(lab, tmp_path))
+    yield Shop(lab, tmp_path)
     lab.revive()
-    print(
-        *lab.on_all(
-            "journalctl --unit=fleet --grep='move|standby|volume|backup|restore|schedule|Error' --lines=25 || :"
-        ).values()
-    )
-    lab.fleetctl(f"undrain --no-block {' '.join(lab.hosts)}")
+    if any(one.draining for one in lab.machines()):
+        lab.fleetctl(f"undrain --no-block {' '.join(lab.hosts)}")
     for one in json.loads(lab.on(lab.hosts[0], "flotilla ls --format=json")):
         lab.on(lab.hosts[0], f"flotilla -p {one['name']} down --yes")
     lab.on_all("docker ps --all --quiet | xargs -r docker rm --force")
-    # a standby copy goes with its volume, and the removal of one volume may bring an earlier copy of it to light
-    while rows := json.loads(lab.on(lab.hosts[0], "flotilla volume ls --format=json")):
-        first = min(rows, key=lambda one: one["kind"] == "standby")
-        names = [one["name"] for one in rows if (one["machine"], one["kind"]) == (first["machine"], first["kind"])]
-        made.flotilla("volume", "rm", "--yes", f"--machine={first['machine']}", *names)
+    with lab.connect() as session:
+        cluster = Cluster(session)
+        # a standby copy goes with its volume, and the removal of one volume may bring an earlier copy of it to light
+        while statuses := cluster.take_inventory().volumes:
+            for status in [one for one in statuses if one.kind != STANDBY] or statuses:
+                cluster.remove_volume(*status.volume.key)
     lab.on_all("rm -rf /srv/shop /opt/shop /var/tmp/filler; docker volume ls --quiet | xargs -r docker volume rm")
 
 
