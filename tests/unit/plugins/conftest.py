@@ -30,7 +30,7 @@ class Result(dict[str, t.Any]):
 def run_module(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> t.Callable[..., dict[str, t.Any]]:
-    """Runs a module of this collection in this process; returns what it prints."""
+    """Runs a module of this collection in this process; returns its result."""
     # Tests of the controller's plugins, if they ran before in this process, have made it a controller, whose modules
     # print warnings instead of returning them.
     monkeypatch.setattr("ansible.module_utils._internal.is_controller", False)
@@ -41,7 +41,10 @@ def run_module(
         module = importlib.import_module(f"{MODULES}.{name}")
         with patch_module_args(arguments), pytest.raises(SystemExit):
             module.main()
-        return Result(json.loads(capsys.readouterr().out))
+        result = Result(json.loads(capsys.readouterr().out))
+        # The controller takes this out before anything is shown or registered, to mask these texts from then on.
+        result.pop("_ansible_new_secrets", None)
+        return result
 
     return run
 

@@ -645,9 +645,7 @@ def test_a_sensitive_content_is_never_shown(
         assert "not shown" in entry["after"]
 
 
-def test_a_line_of_a_sensitive_file_is_masked_in_the_journal(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    # as ansible-core 2.22, which masks nothing in a module
-    monkeypatch.setattr(basic, "remove_values", lambda value, _secrets: value, raising=False)
+def test_a_line_of_a_sensitive_file_is_masked_in_the_journal(world: World) -> None:
     world.systemd.dies_after_start = True
     world.systemd.journal = ["refused: correct horse battery staple"]
     files = [world.file("secret", SECRET, sensitive=True), world.file("units/web.service", UNIT_TEXT)]
