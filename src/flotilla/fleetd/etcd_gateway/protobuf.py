@@ -201,8 +201,8 @@ def _from_json(kind: str, value: Any, depth: int) -> object:
     if not isinstance(value, bool if kind == "bool" else str):
         raise TypeError
     if isinstance(value, str) and kind == "bytes":
-        text = value.rstrip("=")
-        return base64.b64decode(text + "=" * (-len(text) % 4), b"-_", validate=True)
+        text = value.rstrip("=").replace("-", "+").replace("_", "/")  # protobuf's JSON takes both alphabets
+        return base64.b64decode(text + "=" * (-len(text) % 4), validate=True)
     return value
 
 
