@@ -4,7 +4,6 @@
 """A person without root at this computer, who has installed the collection and its commands as docs/install.md says."""
 
 import contextlib
-import re
 import shutil
 import subprocess
 import tempfile
@@ -12,9 +11,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from support import collection, debian, docker_compose
-from support.commands import ROOT, done
-from support.lab import PROGRAMS
+from support import collection, docker_compose
+from support.commands import done
 
 NAME, UID = "ada", 60123
 SECONDS = 1800
@@ -60,15 +58,8 @@ class User:
 
 def _install(home: Path) -> None:
     """Install into a virtual environment of Debian's Python: that of .venv may be below /root."""
-    debian.install("python3")
     installed = collection.install(home / ".ansible/collections")
-    pins = re.findall(r"^\w[^\\\n]+", (ROOT / "requirements/dev.txt").read_text(), re.MULTILINE)
-    (home / "constraints.txt").write_text("\n".join(pins))
-    uv, wanted = str(PROGRAMS / "uv"), ("ansible-core", "cryptography", "requests", str(installed / "src"))
-    done(uv, "venv", "--quiet", "--python=/usr/bin/python3", "venv", cwd=home, timeout=SECONDS)
-    # copies, as links into uv's cache would change their owner there too
-    options = ("--quiet", "--python=venv/bin/python", "--link-mode=copy", "--constraint=constraints.txt")
-    done(uv, "pip", "install", *options, *wanted, cwd=home, timeout=SECONDS, PYTHONPATH="")
+    collection.create_debian_venv(home / "venv", "ansible-core", str(installed / "src"))
     shutil.copy(docker_compose.folder() / "docker-compose", home / "venv/bin")
 
 
