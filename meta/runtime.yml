@@ -1,5 +1,7 @@
 ---
-requires_ansible: ">=2.18.0"
+# The floors are Python 3.11 and ansible-core 2.19. Debian 12 has that Python, fleetd runs on it, and deployments from git run the
+# collection on the machines themselves, where 2.19 is the newest ansible-core that it takes.
+requires_ansible: ">=2.19.0"
 # for module_defaults: group/flotilla.cluster.etcd and group/flotilla.cluster.fleet
 action_groups:
   etcd:

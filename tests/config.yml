@@ -1,5 +1,5 @@
 ---
 # for ansible-test
 modules:
-  # what runs on hosts; the rest runs on the controller's Python
-  python_requires: ">=3.9"
+  # see meta/runtime.yml
+  python_requires: ">=3.11"

@@ -27,8 +27,9 @@ from pathlib import Path
 import yaml
 from checkout import ROOT, project_files
 
-# Controllers of every core that we support, and the hosts' oldest.
-VERSIONS = ("3.9", "3.10", "3.11", "3.12", "3.13")
+OWN = f"{sys.version_info.major}.{sys.version_info.minor}"
+#: The oldest Python of hosts.
+FLOOR: str = yaml.safe_load((ROOT / "tests/config.yml").read_text())["modules"]["python_requires"].removeprefix(">=")
 
 # ansible-test runs this in each new virtual environment in place of the script get-pip.py, with pip's arguments.
 BOOTSTRAP = """\
@@ -93,24 +94,18 @@ def runs(python: Path, version: str) -> bool:
     return done.returncode == 0
 
 
-def find_pythons(path: Sequence[str], home: Path) -> dict[str, Path]:
-    """The first Python of each version that runs, in PATH or among pyenv's versions.
+def find_python(version: str, path: Sequence[str], home: Path) -> Path | None:
+    """The first Python of a version that runs, in PATH or among pyenv's versions.
 
     :arg path: folders of PATH.
     :arg home: folder that holds ``.pyenv``.
-    :returns: version ("3.11") to the executable itself: a shim is followed to what it stands for.
+    :returns: the executable itself: a shim is followed to what it stands for.
     """
     pyenv = Path(os.environ.get("PYENV_ROOT", home / ".pyenv"))
     folders = [Path(folder) for folder in path if folder]
     folders += [Path("/usr/bin"), Path("/usr/local/bin"), *sorted(pyenv.glob("versions/*/bin"))]
-    pythons = {}
-    for version in VERSIONS:
-        for folder in folders:
-            python = folder / f"python{version}"
-            if runs(python, version):
-                pythons[version] = real_executable(python)
-                break
-    return pythons
+    candidates = (folder / f"python{version}" for folder in folders)
+    return next((real_executable(python) for python in candidates if runs(python, version)), None)
 
 
 def real_executable(python: Path) -> Path:
@@ -120,16 +115,15 @@ def real_executable(python: Path) -> Path:
     return Path(done.stdout.decode().strip())
 
 
-def make_path(pythons: dict[str, Path], own: Path, path: Sequence[str], links: Path) -> str:
+def make_path(floor: Path, own: Path, path: Sequence[str], links: Path) -> str:
     """A PATH in which each ``pythonX.Y`` that can be found also runs.
 
-    :arg pythons: what :func:`find_pythons` gave.
+    :arg floor: the executable of the hosts' oldest Python.
     :arg own: the folder of ansible-test and of the Python that runs it: comes first.
     :arg path: folders of PATH; the ones with shims are left out.
-    :arg links: an empty folder, filled with links to the Pythons.
+    :arg links: an empty folder, which gets a link to ``floor``.
     """
-    for version, python in pythons.items():
-        (links / f"python{version}").symlink_to(python)
+    (links / f"python{FLOOR}").symlink_to(floor)
     others = [folder for folder in path if folder and Path(folder).name != "shims" and Path(folder) != own]
     return os.pathsep.join([str(own), str(links), *others])
 
@@ -143,7 +137,7 @@ def pip_bootstrap(home: Path) -> Iterator[None]:
     if not match:
         sys.exit(
             "ansible-test: this ansible-core does not say which pip it wants, in python_requirements.py;"
-            " tools/run_ansible_test.py knows core 2.18 to 2.21"
+            " tools/run_ansible_test.py knows core 2.22"
         )
     script = home / ".ansible" / "test" / "cache" / f"get_pip_{match[1].replace('.', '_')}.py"
     script.parent.mkdir(parents=True, exist_ok=True)
@@ -163,37 +157,34 @@ def pip_bootstrap(home: Path) -> Iterator[None]:
                     script.unlink()
 
 
-def commands(stage: str, pythons: Sequence[str], extra: Sequence[str], every: bool = False) -> list[list[str]]:
+def commands(stage: str, extra: Sequence[str]) -> list[list[str]]:
     """The calls of ansible-test that make up a stage.
 
     :arg stage: "sanity" or "units".
-    :arg pythons: versions at hand, oldest first.
-    :arg extra: arguments given by the caller, for each call.
-    :arg every: use all of the versions, and not only the oldest and the one that runs this program.
+    :arg extra: arguments given by the caller.
     """
     start = ["ansible-test", stage, "--color", "no"]
     if stage == "units":
-        # plain pytest runs them on this program's Python, as part of the same `make test`
-        return [[*start, "--venv", "--python", version, *extra] for version in (pythons if every else pythons[:1])]
-    if every or extra:
-        # checks what depends on a version with each one, and the rest once
+        # On a Python that is too old for a controller these are the tests of modules and module_utils.
+        # Plain pytest runs all of them on this program's Python.
+        return [[*start, "--venv", "--python", FLOOR, *extra]]
+    if extra:
         return [[*start, *extra]]
-    own = f"{sys.version_info.major}.{sys.version_info.minor}"
-    oldest = [*start, "--python", pythons[0], "--test", "compile", "--test", "import"]
-    return [[*start, "--python", own], *([oldest] if pythons[0] != own else [])]
+    start += ["--exclude", "tests/"]  # they are not shipped, and ruff checks them
+    return [[*start, "--python", OWN], [*start, "--python", FLOOR, "--test", "compile", "--test", "import"]]
 
 
 def main() -> int:
     """Runs one stage; returns the exit code of the first call that failed, or 0."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("stage", choices=["sanity", "units"])
-    parser.add_argument("--every-python", action="store_true", help="not only the oldest and the one of .venv")
     parser.add_argument("extra", nargs="*", help="arguments for ansible-test, after --")
     arguments = parser.parse_args()
 
     home = Path.home()
     path = os.environ.get("PATH", os.defpath).split(os.pathsep)
-    pythons = find_pythons(path, home)
+    if not (floor := find_python(FLOOR, path, home)):
+        sys.exit(f"ansible-test: found no python{FLOOR} that can make a virtual environment; install python3-venv")
     with tempfile.TemporaryDirectory(prefix="flotilla-ansible-test-") as scratch, pip_bootstrap(home):
         links = Path(scratch, "pythons")
         links.mkdir()
@@ -201,9 +192,9 @@ def main() -> int:
         ignored = yaml.safe_load((ROOT / "galaxy.yml").read_text())["build_ignore"]
         files = shipped(project_files(ROOT), ignored)
         copy_files(ROOT, files, tree)
-        environment = {**os.environ, "PATH": make_path(pythons, Path(sys.executable).parent, path, links)}
-        say(f"{len(files)} files, Python {', '.join(pythons)}")
-        for command in commands(arguments.stage, list(pythons), arguments.extra, arguments.every_python):
+        environment = {**os.environ, "PATH": make_path(floor, Path(sys.executable).parent, path, links)}
+        say(f"{len(files)} files")
+        for command in commands(arguments.stage, arguments.extra):
             say(" ".join(command))
             begun = time.monotonic()
             code = subprocess.run(command, cwd=tree, env=environment, check=False).returncode

@@ -1,7 +1,7 @@
 ---
 # Needs a runner that starts privileged containers, as those of GitLab.com do.
 molecule:
-  image: debian:13
+  image: python:3.15-trixie
   timeout: 30m
   before_script:
     # The disks of local hosts cannot be on the container's overlay file system. The folder of builds is a volume.
@@ -11,7 +11,7 @@ molecule:
         mount --bind "$CI_PROJECT_DIR.tmp$folder" "$folder"
       done
     - apt-get update
-    - apt-get install -y --no-install-recommends docker-compose openssh-client python3-venv
+    - apt-get install -y --no-install-recommends docker-compose openssh-client
     - python3 -m venv .venv
     - .venv/bin/pip install -r requirements.txt
     - .venv/bin/ansible-galaxy collection install -r requirements.yml -p collections

@@ -161,9 +161,7 @@ class ActionModule(ActionBase):
         store = next((controller.store_of(one.values, variables, self._loader) for one in inspected if one.facts), None)
         disk = controller.Disk(variables.get("playbook_dir", "."), not check_mode, _cache.templates(), store)
         current = "" if asked["by_group"] else variables["inventory_hostname"]
-        # ansible-core 2.18 makes "" of a template that gives none
-        only = [name for name in asked["only"] or () if name] or None
-        options = etcd.Options(asked["upgrade"], only, asked["first_boot"], not asked["refuse"])
+        options = etcd.Options(asked["upgrade"], asked["only"] or None, asked["first_boot"], not asked["refuse"])
         left_out: list[str] = []
         if variables.get("__flotilla_by_tags"):
             given = (variables["ansible_run_tags"], variables["ansible_skip_tags"], action._task.get_play().tags)

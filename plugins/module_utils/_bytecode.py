@@ -66,13 +66,6 @@ class Importer(zipimport.zipimporter):
     def get_code(self, fullname: str) -> types.CodeType:
         return compiled(self.get_data(self.get_filename(fullname)), "/" + self._inside(fullname), self.folder)
 
-    # Python 3.9 has neither of the two here, and then compiles without asking get_code.
-    def create_module(self, spec: object) -> None:
-        return None
-
-    def exec_module(self, module: types.ModuleType) -> None:
-        exec(self.get_code(module.__name__), vars(module))  # pylint: disable=exec-used
-
 
 def importer(path: str) -> Importer:
     """The hook for ``sys.path_hooks``. Raises ImportError for what is not Ansible's zip."""

@@ -22,10 +22,6 @@ PROGRESS_INTERVAL = 20.0
 
 def hidden(result: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
     """A result that Ansible registers and does not print. Its ``warnings`` are shown all the same."""
-    # ansible-core 2.18 would hide them with the rest; later ones show a text once.
-    for text in result.get("warnings", ()):
-        if isinstance(text, str):
-            Display().warning(text)
     return {**result, NO_LOG: True}
 
 

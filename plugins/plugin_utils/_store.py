@@ -14,7 +14,6 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import functools
-import json
 import os
 import secrets
 import typing as t
@@ -121,8 +120,7 @@ class Store:
 
     @functools.cached_property
     def _given(self) -> dict[str, bytes]:
-        # ansible-core 2.18 turns a template that gives JSON into a dictionary
-        texts = {name: json.dumps(one) if isinstance(one, dict) else str(one or "") for name, one in self.given.items()}
+        texts = {name: str(one or "") for name, one in self.given.items()}
         # lookups strip the last line break, which hosts have
         return {self.path(name): (text and f"{text.rstrip()}\n").encode() for name, text in texts.items()}
 

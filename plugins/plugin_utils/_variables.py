@@ -13,11 +13,10 @@ import os
 import re
 import typing as t
 
-import ansible.template
 import yaml
 from ansible.errors import AnsibleError
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
-from ansible.module_utils.common.collections import is_string
+from ansible.template import trust_as_template
 
 from ..module_utils._pki.directory import PKI_DIRECTORY
 
@@ -157,15 +156,6 @@ def _plain(value: t.Any) -> bool:
     return value is None or isinstance(value, (bool, int, float)) or (isinstance(value, str) and "{" not in value)
 
 
-def _decrypt(value: t.Any) -> t.Any:
-    """Return a value with strings in place of its ``!vault`` parts, which the templates of ansible-core 2.18 leave."""
-    if isinstance(value, dict):
-        return {key: _decrypt(part) for key, part in value.items()}
-    if isinstance(value, list):
-        return [_decrypt(part) for part in value]
-    return str(value) if is_string(value) and not isinstance(value, (str, bytes)) else value
-
-
 def read(
     variables: Values, templating: t.Callable[[Values], Template], beside: str = ""
 ) -> tuple[dict[str, t.Any], dict[str, list[str]]]:
@@ -177,16 +167,15 @@ def read(
     """
     roles = (*ROLES, beside) if beside else ROLES
     # Only the roles' own texts are trusted here: what a host has said may be among the variables.
-    trust = getattr(ansible.template, "trust_as_template", str)  # ansible-core 2.18 trusts all texts
     known = {
-        name: trust(value) if isinstance(value, str) else value
+        name: trust_as_template(value) if isinstance(value, str) else value
         for role in roles
         for name, value in defaults(role).items()
     }
     template = templating({**known, **variables})
 
     def work_out(value: t.Any) -> t.Any:
-        return value if _plain(value) else _decrypt(template(value))
+        return value if _plain(value) else template(value)
 
     def stand_in(name: str) -> t.Any:
         """In place of a value that is wrong, so that the rest can be judged."""

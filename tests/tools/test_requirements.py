@@ -4,9 +4,13 @@
 """The lock of the development tools belongs to its list, and pins everything; fleet's package is whole."""
 
 import re
+import tomllib
 from pathlib import Path
 
+import yaml
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.requirements import PYTHON
 from packaging.requirements import Requirement
+from run_ansible_test import FLOOR
 
 FOLDER = Path(__file__).resolve().parent.parent.parent / "requirements"
 # logical lines: a pin with its hashes
@@ -37,3 +41,14 @@ def test_lock_pins_one_version_with_hashes() -> None:
 
 def test_lock_names_no_server() -> None:
     assert "://" not in (FOLDER / "dev.txt").read_text()
+
+
+def test_the_floors_are_the_same_wherever_they_are_declared() -> None:
+    root = FOLDER.parent
+    package, tools = (tomllib.loads((root / name).read_text()) for name in ("src/pyproject.toml", "pyproject.toml"))
+    assert package["project"]["requires-python"] == f">={PYTHON}"
+    assert {FLOOR, tools["tool"]["mypy"]["python_version"]} == {PYTHON}
+    assert set(tools["tool"]["ruff"]["per-file-target-version"].values()) == {f"py{PYTHON.replace('.', '')}"}
+    metas = (yaml.safe_load(path.read_text()) for path in root.glob("roles/*/meta/main.yml"))
+    (ansible,) = {meta["galaxy_info"]["min_ansible_version"] for meta in metas}
+    assert yaml.safe_load((root / "meta/runtime.yml").read_text())["requires_ansible"] == f">={ansible}.0"

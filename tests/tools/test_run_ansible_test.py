@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 import run_ansible_test as tool
+from run_ansible_test import FLOOR, OWN
 
-OWN = f"{sys.version_info.major}.{sys.version_info.minor}"
 EXECUTABLE = tool.real_executable(Path(sys.executable))
 
 
@@ -26,24 +26,23 @@ def script(path: Path, text: str) -> Path:
 
 def test_broken_shims_are_passed_over(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PYENV_ROOT", str(tmp_path / "pyenv"))
-    monkeypatch.setattr(tool, "VERSIONS", (OWN,))
     shims = tmp_path / "shims"
     script(shims / f"python{OWN}", "#!/bin/sh\nexit 127\n")
     real = script(tmp_path / "pyenv/versions/x/bin" / f"python{OWN}", f'#!/bin/sh\nexec {EXECUTABLE} "$@"\n')
     assert tool.runs(real, OWN)
     # the executable is asked for its own name, so that no shim is handed on
-    assert tool.find_pythons([str(shims), str(real.parent)], tmp_path) == {OWN: EXECUTABLE}
+    assert tool.find_python(OWN, [str(shims), str(real.parent)], tmp_path) == EXECUTABLE
 
 
 def test_python_of_another_version_is_passed_over(tmp_path: Path) -> None:
-    assert not tool.runs(EXECUTABLE, "3.9" if OWN != "3.9" else "3.10")
+    assert not tool.runs(EXECUTABLE, FLOOR)
     assert not tool.runs(tmp_path / "missing", OWN)
 
 
 def test_path_begins_with_the_own_folder_and_has_no_shims(tmp_path: Path) -> None:
-    path = tool.make_path({OWN: EXECUTABLE}, Path("/own"), ["/a/shims", "/own", "/usr/bin"], tmp_path)
+    path = tool.make_path(EXECUTABLE, Path("/own"), ["/a/shims", "/own", "/usr/bin"], tmp_path)
     assert path.split(os.pathsep) == ["/own", str(tmp_path), "/usr/bin"]
-    assert os.readlink(tmp_path / f"python{OWN}") == str(EXECUTABLE)
+    assert os.readlink(tmp_path / f"python{FLOOR}") == str(EXECUTABLE)
 
 
 def test_copy_has_what_git_would_track_and_links_stay_links(tmp_path: Path) -> None:
@@ -75,7 +74,7 @@ def test_copy_has_what_git_would_track_and_links_stay_links(tmp_path: Path) -> N
         ("tests/config.yml", True),
         ("tests/fleet/exchanges.json", True),
         # there should be none, but one that is there has to count
-        ("tests/sanity/ignore-2.21.txt", True),
+        ("tests/sanity/ignore-2.22.txt", True),
     ],
 )
 def test_ansible_test_sees_what_is_shipped_and_its_own_tests(path: str, seen: bool) -> None:
@@ -123,20 +122,12 @@ def test_stand_in_has_the_name_that_ansible_test_looks_for(tmp_path: Path) -> No
     assert placed.name.startswith("get_pip_2")
 
 
-@pytest.mark.parametrize("versions", [["3.9", "3.11", "3.13"], ["3.11"]])
-def test_units_run_on_the_oldest_python(versions: list[str]) -> None:
-    (call,) = tool.commands("units", versions, ["-v"])
-    assert call[call.index("--python") + 1] == versions[0]
-    assert call[-1] == "-v"
+def test_units_run_on_the_oldest_python() -> None:
+    (call,) = tool.commands("units", ["-v"])
+    assert call[-3:] == ["--python", FLOOR, "-v"]
 
 
 def test_sanity_runs_once_and_imports_on_the_oldest_python_too() -> None:
-    whole, oldest = tool.commands("sanity", ["3.9", "3.10"], [])
-    assert whole[-2:] == ["--python", "{}.{}".format(*sys.version_info)]
-    assert oldest[-6:] == ["--python", "3.9", "--test", "compile", "--test", "import"]
-
-
-def test_every_python_can_be_asked_for() -> None:
-    assert [call[-1] for call in tool.commands("units", ["3.9", "3.11"], [], every=True)] == ["3.9", "3.11"]
-    (call,) = tool.commands("sanity", ["3.9", "3.11"], [], every=True)
-    assert "--python" not in call
+    whole, oldest = tool.commands("sanity", [])
+    assert whole[-2:] == ["--python", OWN]
+    assert oldest[-6:] == ["--python", FLOOR, "--test", "compile", "--test", "import"]

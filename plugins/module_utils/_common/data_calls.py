@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from types import MappingProxyType
-from typing import Any, Optional
+from typing import Any
 
 from .machine_requests import COPY_SECONDS, LOOK_SECONDS, SLOW_SECONDS, Call
 from .protection import Backup, BackupList, RestorePlan
@@ -33,7 +33,7 @@ class FoundVolume:
     """
 
     name: str
-    marker: Optional[Marker] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
+    marker: Marker | None = None
     is_empty: bool = False
     size: int = 0
     application: str = ""

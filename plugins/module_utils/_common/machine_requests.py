@@ -13,7 +13,7 @@ import hashlib
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, ClassVar, Generic, Optional, TypeVar, cast
+from typing import Any, ClassVar, Generic, TypeVar, cast
 
 from .unit.faults import ENGINE
 from .volumes import StoredSnapshot, Volume
@@ -102,8 +102,8 @@ class VolumeTask:
     since: int = 0
     source: str = ""
     units: tuple[str, ...] = ()
-    record: Optional[Volume] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
-    content: Optional[StoredSnapshot] = None  # noqa: UP045 (the same)
+    record: Volume | None = None
+    content: StoredSnapshot | None = None
     volumes: Mapping[str, int] = field(default_factory=dict)
     snapshot: str = ""
     keep: tuple[str, ...] = ()

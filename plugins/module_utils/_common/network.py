@@ -14,7 +14,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_network
-from typing import Optional
 
 from . import codec
 
@@ -359,7 +358,7 @@ class Link:
     name: str
     mtu: int = 0
     milliseconds: float = 0.0
-    reaches_containers: Optional[bool] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
+    reaches_containers: bool | None = None
 
     @property
     def problem(self) -> str:

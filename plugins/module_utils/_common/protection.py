@@ -14,7 +14,7 @@ import os
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, Optional
+from typing import Any
 
 from .volumes import BACKUP, STANDBY, Verification, Volume, covers, format_iso_time, time_text
 
@@ -243,10 +243,10 @@ class Protection:
     application: str
     since: float = 0.0
     repository: str = ""
-    backup: Optional[Backup] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
+    backup: Backup | None = None
     backup_due: float = 0.0
     restored: float = 0.0
-    operation: Optional[Operation] = None  # noqa: UP045 (the same)
+    operation: Operation | None = None
     ended: Mapping[str, Operation] = field(default_factory=dict)
     verified: Mapping[str, Verification] = field(default_factory=dict)
     warning: str = ""

@@ -18,7 +18,6 @@ import hashlib
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Optional
 
 from . import codec
 from .codec import SHARED
@@ -263,7 +262,7 @@ class Application:
     name: str
     releases: tuple[ReleaseStatus, ...] = ()
     revision: int = 0
-    clone: Optional[Clone] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
+    clone: Clone | None = None
     since: Mapping[str, int] = field(default_factory=dict, compare=False)
 
     @property

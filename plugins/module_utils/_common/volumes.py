@@ -14,7 +14,7 @@ import re
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from .unit.records import CANNOT
 
@@ -139,7 +139,7 @@ class Marker:
     token: str = ""
     complete: bool = True
     mount_point: str = ""
-    record: Optional[Volume] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
+    record: Volume | None = None
 
 
 @dataclass(frozen=True)
@@ -292,7 +292,7 @@ class VolumeStatus:
     present: bool = True
     units: tuple[str, ...] = ()
     backup: float = 0.0
-    standby: Optional[StandbyStatus] = None  # noqa: UP045 (the codec evaluates it, also on Python 3.9)
+    standby: StandbyStatus | None = None
     may_be_left: bool = False
     kind: str = RECORDED
     backup_error: str = ""

@@ -4,8 +4,7 @@
 
 """What is wanted of a host, what it has, and what has to be done: the words that looking, deciding and acting share.
 
-NamedTuples instead of dataclasses, because importing `dataclasses` costs more than a whole decision on a target with an
-older ansible-core.
+Records are NamedTuples, which take a fraction of a dataclass's time to define in every call of a module.
 """
 
 from __future__ import annotations

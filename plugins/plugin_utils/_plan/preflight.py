@@ -15,14 +15,13 @@ import typing as t
 from ...module_utils._common.reserved_ports import NETWORK_PROBE
 from . import distributions
 from .hosts import Cluster, Host, address, is_translated
+from .requirements import PYTHON
 from .settings import Bootstrap
 
 Hosts = t.Sequence[Host]
 Problem = tuple[str, str]  # host, sentence
 
 LABEL = re.compile(r"^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$", re.IGNORECASE)
-# the lowest on which the modules run
-PYTHON = "3.9"
 #: What the modules of a role import on hosts.
 LIBRARIES = {"pki": "cryptography", "etcd": "requests", "fleet": "requests"}
 MACHINE_ID = re.compile(r"^[0-9a-f]{32}$")
@@ -58,11 +57,11 @@ def system_problems(host: Host, systems: t.Mapping[str, t.Any]) -> t.Iterator[st
         yield f"process 1 is {host.facts['init']}, not systemd; fleet and the roles need a host booted with systemd."
 
 
-def python_problems(host: Host, lowest: str) -> t.Iterator[str]:
+def python_problems(host: Host) -> t.Iterator[str]:
     """Python of one host."""
-    if _version(host.facts["python"]) < _version(lowest):
+    if _version(host.facts["python"]) < _version(PYTHON):
         yield (
-            f"Python is {host.facts['python']}, but modules need {lowest} or newer;"
+            f"Python is {host.facts['python']}, but modules need {PYTHON} or newer;"
             " point ansible_python_interpreter at a newer one."
         )
 
@@ -326,7 +325,7 @@ def _host_problems(
         )
         return
     yield from system_problems(host, systems)
-    yield from python_problems(host, PYTHON)
+    yield from python_problems(host)
     yield from machine_id_problems(host)
     yield from hostname_problems(_hostname(host))
     yield from address_problems(host, addresses)

@@ -12,7 +12,7 @@ import typing as t
 
 from .hosts import Cluster, Controller, Host
 
-#: The oldest Python that runs fleetd and the network's service; requires-python in src/pyproject.toml.
+#: The oldest Python that runs the modules, fleetd and the network's service; see meta/runtime.yml.
 PYTHON = "3.11"
 #: Packages that no daemon can do without, by the names of Debian 12, each with its oldest version; "" for any.
 PACKAGES = {

@@ -23,7 +23,9 @@ jobs:
       FLEETCTL_ACCESS_KEY: ${{ secrets.PRODUCTION_KEY }}
     steps:
       - uses: actions/checkout@v5
-      - run: tar -xf ../vendor/flotilla-cluster.tar.gz -C "$RUNNER_TEMP" && pipx install "$RUNNER_TEMP/src"
+      - uses: actions/setup-python@v6
+        with: {python-version: "3.15"}
+      - run: tar -xf ../vendor/flotilla-cluster.tar.gz -C "$RUNNER_TEMP" && pip install "$RUNNER_TEMP/src"
       - run: flotilla -p shop up --wait
 
   preview:
@@ -35,7 +37,9 @@ jobs:
       NAME: pr-${{ github.event.pull_request.number }}
     steps:
       - uses: actions/checkout@v5
-      - run: tar -xf ../vendor/flotilla-cluster.tar.gz -C "$RUNNER_TEMP" && pipx install "$RUNNER_TEMP/src"
+      - uses: actions/setup-python@v6
+        with: {python-version: "3.15"}
+      - run: tar -xf ../vendor/flotilla-cluster.tar.gz -C "$RUNNER_TEMP" && pip install "$RUNNER_TEMP/src"
       - if: github.event.action != 'closed'
         run: flotilla -p "$NAME" up --wait --clone staging --for 14d --host "$NAME.preview.example"
       - if: github.event.action == 'closed'

@@ -10,7 +10,7 @@ jobs:
     timeout-minutes: 30
     # Local hosts need root on Debian, and their disks cannot be on the container's overlay file system.
     container:
-      image: debian:13
+      image: python:3.15-trixie
       options: --privileged
       volumes: [/var/lib/flotilla, /var/cache/flotilla]
     steps:
@@ -18,7 +18,7 @@ jobs:
       - name: Install Ansible, Molecule and the collection
         run: |
           apt-get update
-          apt-get install -y --no-install-recommends docker-compose openssh-client python3-venv
+          apt-get install -y --no-install-recommends docker-compose openssh-client
           python3 -m venv .venv
           .venv/bin/pip install -r requirements.txt
           .venv/bin/ansible-galaxy collection install -r requirements.yml -p collections

@@ -101,8 +101,8 @@ def test_the_etcd_of_something_else_is_left_alone() -> None:
             "process 1 is runit, not systemd; fleet and the roles need a host booted with systemd.",
         ),
         (
-            {"python": "3.8.10"},
-            "Python is 3.8.10, but modules need 3.9 or newer; point ansible_python_interpreter at a newer one.",
+            {"python": "3.10.12"},
+            "Python is 3.10.12, but modules need 3.11 or newer; point ansible_python_interpreter at a newer one.",
         ),
         (
             {"machine_id": "0" * 32},
@@ -146,7 +146,7 @@ def test_a_host_that_is_not_fine(change: dict[str, t.Any], sentence: str) -> Non
     assert problems(hosts) == [f"core-02: {sentence}"]
 
 
-@pytest.mark.parametrize("version", ["3.9", "3.9.0", "3.10.13", "3.13.0rc1", "4.0"])
+@pytest.mark.parametrize("version", ["3.11", "3.11.0", "3.15.0rc1", "4.0"])
 def test_newer_pythons_are_fine(version: str) -> None:
     hosts = three()
     hosts["core-02"].facts["python"] = version

@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import dataclasses
 
-import ansible.template
 import pytest
 import yaml
+from ansible.template import trust_as_template
 from ansible_collections.flotilla.cluster.plugins.plugin_utils import _variables
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import settings
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import host
 
-TEMPLATE = getattr(ansible.template, "trust_as_template", str)  # ansible-core 2.18 trusts all texts
 CLASSES = settings.Settings.__subclasses__()
 
 
@@ -47,7 +46,7 @@ def test_what_is_wrong_is_named_and_counts_as_not_given():
         etcd_client_port="many",
         docker_restart="soon",
         docker_registries=[{"username": "x"}],
-        etcd_name=TEMPLATE("{{ nobody }}"),
+        etcd_name=trust_as_template("{{ nobody }}"),
     )
     assert (one.values["etcd_client_port"], one.values["docker_restart"]) == (2379, "auto")
     for role, parts in {
@@ -61,7 +60,7 @@ def test_what_is_wrong_is_named_and_counts_as_not_given():
 
 
 def test_the_address_of_a_host_may_be_a_template():
-    reached = TEMPLATE("{{ 'core-01' | replace('core-', '192.0.2.') }}")
+    reached = trust_as_template("{{ 'core-01' | replace('core-', '192.0.2.') }}")
     assert host(ansible_host=reached).values["ansible_host"] == "192.0.2.01"
 
 

@@ -132,6 +132,11 @@ def test_it_is_accepted(name: str) -> None:
     ],
 )
 def test_it_is_refused_in_one_sentence(name: str, shown: str) -> None:
+    python = (
+        f"core-01: Python is {SYSTEMS[name].python}, but modules need 3.11 or newer;"
+        " point ansible_python_interpreter at a newer one."
+    )
+    too_old = [python] if name in ("debian-11", "ubuntu-22.04", "rhel-9", "rocky-9") else []
     assert problems(name) == [
         f"core-01: the operating system is {shown}; supported are: debian 12, 13; ubuntu 24.04, 26.04"
         " (bootstrap_systems). To try this one at your own risk, set bootstrap_systems: {}"
@@ -139,9 +144,10 @@ def test_it_is_refused_in_one_sentence(name: str, shown: str) -> None:
             "."
             if name.startswith(("debian", "ubuntu"))
             else ", and bootstrap_package_names for packages that Debian names differently."
-        )
+        ),
+        *too_old,
     ]
-    assert problems(name, bootstrap_systems={}) == []
+    assert problems(name, bootstrap_systems={}) == too_old
 
 
 def test_every_system_is_judged_by_one_of_the_two() -> None:
@@ -231,7 +237,7 @@ def test_a_system_whose_python_cannot_run_the_daemons_is_refused_whatever_its_na
     assert refused_for("ubuntu-24.04", roles) == refused_for("ubuntu-26.04", roles) == ""
 
 
-def test_etcd_alone_needs_no_new_python_but_a_new_etcd() -> None:
+def test_etcd_alone_needs_no_new_system_python_but_a_new_etcd() -> None:
     assert refused_for("ubuntu-22.04", ["etcd"], {"haproxy": "2.4.24-0ubuntu1", "etcd-server": "1:3.4.30-1"}) == ""
     assert "etcd-server 3.3.25+dfsg-7" in refused_for("ubuntu-22.04", ["etcd"], {"etcd-server": "3.3.25+dfsg-7"})
 
