@@ -37,6 +37,8 @@ class FakeSystemd:
         self.active: dict[str, str] = {}
         """What runs: unit name -> the text it was started with."""
         self.failed: set[str] = set()
+        self.exited: set[str] = set()
+        """Those of ``active`` whose process has ended with 0."""
         self.starting: set[str] = set()
         self.reasons: dict[str, str] = {}
         """What services say of their ends."""
@@ -65,6 +67,15 @@ class FakeSystemd:
         """``systemctl stop``: a job of somebody else, whose end systemd tells after the unit's new state."""
         await self.stop(name)
         self.on_job(name, Ended("done"))
+
+    def end(self, name: str, is_well: bool = True) -> None:
+        """End the process of a unit with RemainAfterExit that is not restarted."""
+        if is_well:
+            self.exited.add(name)
+        else:
+            del self.active[name]
+            self.failed.add(name)
+        self.on_state(name, self._state(name))
 
     def _fails(self, text: str) -> bool:
         return any(word in text for word in self.failing)
@@ -110,6 +121,7 @@ class FakeSystemd:
 
     async def stop(self, name: str) -> None:
         self.calls["stop"] += 1
+        self.exited.discard(name)
         if name in self.slow:
             self.on_state(name, ActiveState("", "deactivating", "stop"))
             await self.let_stop.wait()
@@ -150,7 +162,7 @@ class FakeSystemd:
             self._load(name)
         load = "bad-setting" if name in self.broken else "loaded" if name in self.in_memory else "not-found"
         if name in self.active:
-            return ActiveState(load, "active", "running")
+            return ActiveState(load, "active", "exited" if name in self.exited else "running")
         if name in self.starting:
             return ActiveState(load, "activating", "start")
         if name in self.failed:

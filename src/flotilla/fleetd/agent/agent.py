@@ -110,6 +110,8 @@ class Agent:
         return [self.assignments.run(), self.publisher.run(), self.fence.run(), self.files.run(), self.stops.cuts.run()]
 
     def _on_new_state(self, name: str) -> None:
+        if (local := self.local.get(name)) and local.has_exited and not self.states.is_at_rest(name):
+            self.local.keep(name, replace(local, done=False))  # somebody has started it
         self.publisher.changed(name)
         self.stops.wake()
 
@@ -359,7 +361,7 @@ class Agent:
             raise NotUpError(f"its new version did not come up, and the old one still runs{why}")
         self.files.release(want.name, serialize(want.options))
         new = make_local(want, await self.quadlets.make(want))
-        self._set_local(want.name, replace(new, job=have.job, reloads=have.reloads))
+        self._set_local(want.name, replace(new, job=have.job, done=self.local[want.name].done, reloads=have.reloads))
 
     async def _start(self, want: Assignment, have: Local) -> None:
         name = want.name

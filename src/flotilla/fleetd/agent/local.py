@@ -124,6 +124,11 @@ class Local:
     needs: str = ""
     """The services that it depends on, with spaces between them."""
 
+    @property
+    def has_exited(self) -> bool:
+        """Whether it is a replica that was not started here, as it had exited with 0 before."""
+        return self.done and not self.once
+
     def is_copy_of(self, want: Assignment | None) -> bool:
         return want is not None and want.digest == self.digest
 

@@ -34,6 +34,7 @@ SLOW = 10.0  # seconds after which a service that still starts or reloads may ha
 BUSY = ("activating", "reloading")
 UNUSABLE = ("bad-setting", "error", "masked")  # load states of units that systemd does not start
 AT_REST = ActiveState("loaded", "inactive", "dead")
+EXITED = ActiveState("loaded", "active", "exited")
 
 
 class NotUpError(SystemdError):
@@ -78,11 +79,13 @@ class UnitStates(dict[str, ActiveState]):
         local, seen, error = self._local[name], self.get(name, AT_REST), self.reasons.get(name, "")
         if seen.load in UNUSABLE and self.is_at_rest(name):
             error = f"systemd cannot use its file ({seen.load})"
+        elif local.has_exited and self.is_inactive(name):
+            seen = EXITED  # as on the machine where it has run
         revision = want.revision if want and local.is_copy_of(want) else local.revision
         return UnitState(
             *(name, machine, local.hash, seen.load, seen.active, seen.sub),
             job=local.job,
-            done=local.revision if local.done else 0,
+            done=local.revision if local.done and local.once else 0,
             error=error,
             error_revision=revision if error else 0,
             digest=local.digest if local.services else "",

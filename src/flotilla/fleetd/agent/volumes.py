@@ -14,7 +14,7 @@ from pathlib import Path
 from ... import etcd as e
 from ...common.machine_calls import RunVolumeTasks
 from ...common.machine_requests import CHECK, MachineRequest, VolumeTask
-from ...common.unit.file import requirements
+from ...common.unit.file import requirements, runs_once
 from ...common.unit.resources import data_of
 from ...common.volumes import overlaps
 from ..cluster.keys import Keys
@@ -68,7 +68,8 @@ class VolumeGuard:
     async def _check(self, want: Assignment) -> None:
         needs = requirements(want.name, want.options)
         names = (*needs.data, *data_of(want.name, want.options), *Unit(want.name, want.options).data_if_written)
-        if not names or needs.may_leave_data or needs.is_global or want.done:
+        is_over = want.done and runs_once(want.options)  # a replica that has exited can be started at any time
+        if not names or needs.may_leave_data or needs.is_global or is_over:
             self.forget(want.name)
             return
         prefix = self._keys.volume(self._machine_id)

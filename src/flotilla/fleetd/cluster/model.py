@@ -173,7 +173,8 @@ class Target:
     A reason beside a machine says what the unit waits for there. ``done`` is the revision of the unit that has run to
     completion (Type=oneshot), which is not run again; 0: none. ``leaves`` is the machine that was told to let go a unit
     that must not run twice (OnPartition=stop), until it has stopped it; ``data`` is where a unit that sticks keeps its
-    data, for when it comes again. The record outlives the unit for both.
+    data, for when it comes again. The record outlives the unit for both. ``exited`` is the hash with which a replica
+    has exited with 0, and is not started again.
     """
 
     machine: str = ""
@@ -184,6 +185,7 @@ class Target:
     moved: str = field(default="", compare=False)
     """Why it is not on the machine any more that it was on before, or ""; decides nothing."""
     failed: Failed = NOT_FAILED
+    exited: str = ""
 
     @property
     def last_machine(self) -> str:
@@ -204,7 +206,7 @@ class Assignment:
     options: tuple[UnitOption, ...]
     desired: JobState
     done: bool = False
-    """It has run to completion already: the machine keeps the file and does not start it."""
+    """It has run to completion, or exited with 0: the machine keeps the file and does not start it."""
     revision: int = 0
     """That of the unit: with another one, a Type=oneshot unit is run again."""
 
@@ -404,6 +406,7 @@ def encode_target(target: Target, epoch: int = 0) -> str:
         {"done": target.done, "machine": target.machine, "reason": target.reason},
         data=target.data,
         epoch=epoch,
+        exited=target.exited,
         failed_on=target.failed.machines,
         failed_revision=target.failed.revision,
         leaves=target.leaves,
@@ -414,7 +417,7 @@ def encode_target(target: Target, epoch: int = 0) -> str:
 def decode_target(key: str, text: bytes | str) -> Target:
     record = _load(key, text)
     done = int(_number(key, record, "done"))
-    texts = {name: _text(key, record, name) for name in ("machine", "reason", "leaves", "data", "moved")}
+    texts = {name: _text(key, record, name) for name in ("machine", "reason", "leaves", "data", "moved", "exited")}
     failed = Failed(_list(key, record, "failed_on"), int(_number(key, record, "failed_revision")))
     return Target(**texts, done=done, failed=failed)
 

@@ -23,7 +23,7 @@ from ...spec import order
 from ...spec.deployment import Deployment
 from ..cluster.model import INACTIVE, LAUNCHED, LOADED, JobState, Unit, encode_unit
 from ..engine.image import Image
-from ..releases.observe import observe, with_names
+from ..releases.observe import list_exited, observe, with_names
 from ..volumes.leader import Leader, WorkError, read_current
 from ..volumes.migrations import has_stopped_service, list_pending
 from .requests import write_protection
@@ -49,7 +49,21 @@ def list_running(image: Image, names: Collection[str]) -> list[str]:
     """Return those of these units that a present machine runs, or is still told to run."""
     told = (key for key, one in image.assigns.items() if one.desired == LAUNCHED and not image.is_gone(key[0]))
     active = (key for key, one in image.states.items() if one.active not in ("inactive", "failed"))
-    return sorted({name for _machine, name in (*told, *active) if name in names})
+    return sorted({name for _machine, name in (*told, *active) if name in names} - list_ended(image, names))
+
+
+def list_ended(image: Image, names: Collection[str]) -> set[str]:
+    """Return those of these units that have ended for good: with 0, or with a failure and ``restart: "no"``.
+
+    An operation leaves them as they are, as it would run them again by stopping and starting them.
+    """
+
+    def has_failed(unit: Unit) -> bool:
+        is_final = unit.desired == LAUNCHED and not unit.is_job and ("Service", "Restart", "no") in unit.options
+        return is_final and {one.active for one in image.states.values() if one.name == unit.name} == {"failed"}
+
+    units = [image.units[name] for name in names if name in image.units]
+    return list_exited(image, units) | {one.name for one in units if has_failed(one)}
 
 
 class Run:
@@ -174,7 +188,7 @@ class Run:
         seconds = STOP_SECONDS + max(
             (one.drain_timeout + one.stop_timeout for one in self.deployment.services), default=0
         )
-        await self._set_state(names, LOADED)
+        await self._set_state(sorted({*names} - list_ended(self.image, names)), LOADED)
         if not await self.wait_until(lambda: not list_running(self.image, names), seconds):
             name = name_replica(self.deployment.name, list_running(self.image, names)[0])
             raise WorkError(f"{name} has not stopped within {seconds:.0f} s: see 'flotilla ps'")
@@ -217,8 +231,9 @@ class Run:
             if jobs and one.desired == LAUNCHED and one.needs.data and not one.is_job
         ]
         for step in self._list_steps({*stopped, *jobs, *running}):
+            awaited = {*step}.difference(self.were_down, list_ended(self.image, step))
             await self._set_state([name for name in step if not (failure and name in jobs)], LAUNCHED)
-            failure = failure or (await self._await_up({*step}.difference(self.were_down)) if waits else "")
+            failure = failure or (await self._await_up(awaited) if waits else "")
         await self.note(stopped=())
         if failure:
             raise WorkError(f"{failure.rstrip('.')}: see 'flotilla -p {self.name} logs'" if self.name else failure)

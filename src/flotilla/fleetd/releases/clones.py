@@ -13,11 +13,15 @@ from ...common.network import APPLICATION_KEYS
 from ...common.protection import SNAPSHOT, RestoredVolume, RestorePlan, SavedVolume
 from ...common.volumes import BACKUP, STANDBY, Volume, is_folder
 from ...plan.errors import PlanError
+from ...plan.isolation import name_service
 from ...spec.deployment import Deployment
+from ...spec.service import Service
+from ..cluster.model import INACTIVE
 from ..engine.image import Image
 from ..volumes.leader import Leader
 from ..volumes.store import VolumeStore
 from ..volumes.users import Protected, RefusedError, Users
+from .observe import list_exited
 
 log = logging.getLogger(__name__)
 
@@ -56,6 +60,30 @@ def choose_copy(image: Image, source: Deployment) -> RestorePlan:
         hint = f"run 'flotilla -p {name} backup'" if source.backup else "deploy it with standby or backup"
         raise PlanError(f"{name} has neither snapshots nor a backup, from which a clone gets its data: {hint}")
     return RestorePlan(application=name)
+
+
+def _describe_run(service: Service) -> object:
+    """Return what decides the work of a service, and is the same in a clone."""
+    config = service.config
+    return (
+        service.pinned_image or service.image,
+        service.command,
+        config.entrypoint,
+        config.command,
+        service.environment,
+    )
+
+
+def list_exited_services(image: Image, source: Deployment, clone: Deployment) -> set[str]:
+    """Return the services of a new clone that have exited with 0 in its source: its data have had them. Pure."""
+    units = [one for one in image.units.values() if one.application == source.name and one.claims.container]
+    exited, found = list_exited(image, units), set()
+    for service in source.services:
+        own = {one.name for one in units if one.mark("Service") == service.name and one.desired != INACTIVE}
+        twin = clone.service(name_service(service.name, source.name, clone.name))
+        if own and own <= exited and twin and _describe_run(twin) == _describe_run(service):
+            found.add(twin.name)
+    return found
 
 
 async def remove_data(leader: Leader, clone: str) -> None:

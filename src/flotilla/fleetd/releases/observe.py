@@ -20,6 +20,7 @@ from ...common.unit.actions import Action, Failure, Observation, judge
 from ...common.unit.file import runs_once
 from ...common.unit.progress import DONE, ENDED, has_failed
 from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Target, Unit, UnitState
+from ..engine.exits import has_exited
 from ..engine.image import Image
 from ..volumes.migrations import list_pending
 
@@ -96,6 +97,18 @@ def describe_late_failure(application: str, unit: str, machine: str, what: str) 
     """Return the failure of a replica that was up; ``what`` it did is a verb in the past."""
     text = f"Replica {name_replica(application, unit)} {what} on machine {machine} after it had come up"
     return Failure(text, unit, machine)
+
+
+def list_exited(image: Image, units: Iterable[Unit]) -> set[str]:
+    """Return the names of those units whose replicas have all exited with 0, also on a machine that is lost."""
+    states: dict[str, list[UnitState]] = {}
+    for state in image.states.values():
+        states.setdefault(state.name, []).append(state)
+    return {
+        one.name
+        for one in units
+        if has_exited(one, states.get(one.name, ()), image.targets.get(one.name, Target()).exited)
+    }
 
 
 def find_exit(image: Image, names: Collection[str]) -> Failure | None:

@@ -50,14 +50,15 @@ from ...common.unit.actions import (
 from ...common.unit.claim import Claims
 from ...plan.render.replica import START_SECONDS
 from ...plan.secrets import Mask
+from ...spec.deployment import Deployment
 from ..cluster.files import FileError, name_secrets_file
-from ..cluster.model import LAUNCHED, JobState, RecordError, Unit, encode_record, encode_unit
+from ..cluster.model import LAUNCHED, JobState, RecordError, Target, Unit, encode_record, encode_target, encode_unit
 from ..cluster.remote_exec import Answer, Request, ask_machine
 from ..engine.engine import Engine
 from ..runtime.tasks import cancel_and_wait
 from ..streams.figures import ReadFigures, gather_figures
 from ..streams.link import Link, MachineCall
-from ..volumes.leader import Leader, WorkError
+from ..volumes.leader import Leader, WorkError, read_current
 from ..volumes.migrations import has_stopped_service, list_pending
 from . import clones, error_rates, history, transition
 from .observe import (
@@ -435,13 +436,27 @@ class Phase:
         if started and self._status.state == DEPLOYING:
             services = {unit.service for unit in release.units if unit.name in started}
             await self._update(migrations=tuple(sorted(services.union(self._status.migrations))))
+        exits = await self._inherit_exits(release, changed)
         for start in range(0, len(changed), WRITE_UNITS):
-            revision = await self._guarded(
-                [self._operation(one, claims) for one in changed[start : start + WRITE_UNITS]]
-            )
+            batch = changed[start : start + WRITE_UNITS]
+            targets = [exits[one.name] for one in batch if one.name in exits]
+            revision = await self._guarded([*(self._operation(one, claims) for one in batch), *targets])
             # etcd makes no revision for the removal of a key that is gone already
-            while self._engine.revision < revision and not self._is_stored(changed[start : start + WRITE_UNITS]):
+            while self._engine.revision < revision and not self._is_stored(batch):
                 await self._engine.changed_since(self._engine.revision)
+
+    async def _inherit_exits(self, release: Release, actions: Sequence[Action]) -> dict[str, e.Json]:
+        """Return by unit the writes that keep a new clone from running on its data what has exited in its source."""
+        if not (release.seed.volumes and (clone := Deployment.from_json(release.description))):
+            return {}
+        _release, source = await read_current(self._leader.etcd, self._engine.image, release.seed.application)
+        services = clones.list_exited_services(self._engine.image, source, clone)
+        units = (Unit(one.name, one.options) for one in actions if one.state == LAUNCHED and not one.before)
+        return {
+            one.name: e.op_put(self._store.keys.target(one.name), encode_target(Target(exited=one.hash)))
+            for one in units
+            if one.mark("Service") in services
+        }
 
     def _is_stored(self, actions: Iterable[Action]) -> bool:
         return all(action.state == "absent" and action.name not in self._engine.image.units for action in actions)

@@ -1,0 +1,107 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""A service that has ended by itself is not run again on its data, until a person starts or changes it."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from release_cluster import SECONDS
+from shop import Shop
+from support.wait import wait
+
+SEED = "shop-seed@1.service"
+
+
+def write(shop: Shop, command="fill", **more):
+    db = {"image": "db", "volumes": ["data:/data"]}
+    seed = {**db, "restart": "no", "depends_on": ["db"], "command": command, **more}
+    backup = {"target": "sftp:b:/b", "password": "word", "times": "*-02-29"}
+    file = {"name": "shop", "services": {"db": db, "seed": seed}, "volumes": {"data": {}}}
+    (shop.folder / "compose.yaml").write_text(json.dumps({**file, "x-flotilla": {"backup": backup}}))
+
+
+def read_image(shop):
+    return shop.cluster.run(shop.cluster.api.volumes.read_image())
+
+
+def await_seed(shop, sub, letters="a", unit=SEED):
+    """Wait until just these machines tell of the seed, with this state."""
+
+    def read():
+        return {key[0][0]: one.sub for key, one in read_image(shop).states.items() if key[1] == unit}
+
+    wait(f"the seed {sub} on {letters}", SECONDS, lambda: read() == dict.fromkeys(letters, sub), pause=0.05)
+
+
+def deploy_and_end(shop, is_well=True):
+    shop.cluster.volumes["a"] = {"shop_data"}
+    write(shop)
+    shop.ok("up")
+    wait("its volume", SECONDS, lambda: shop.cluster.run(shop.cluster.api.volumes.statuses())[0].volume.id, pause=0.05)
+    shop.cluster.call(lambda: shop.cluster.machines[0].systemd.end(SEED, is_well))
+    await_seed(shop, "exited" if is_well else "failed")
+
+
+@pytest.mark.parametrize("is_well", [True, False], ids=["exited", "failed"])
+def test_a_backup_a_restore_and_a_copy_start_only_what_was_running(shop: Shop, is_well):
+    deploy_and_end(shop, is_well)
+    shop.ok("backup")
+    shop.ok("restore", "--yes")
+    shop.cluster.volumes["a"].add("other")
+    shop.ok("volume", "ls")
+    shop.ok("volume", "cp", "--yes", "other:", "shop_data:")
+    assert (shop.starts("shop-db@1.service"), shop.starts(SEED)) == (4, 1)
+
+
+def test_it_stays_exited_through_a_move_and_the_loss_of_its_machine(shop: Shop):
+    deploy_and_end(shop)
+    shop.ok("backup")
+    shop.ok("volume", "move", "shop_data", "core-b")
+    await_seed(shop, "exited", "b")
+    assert ("has exited, and stays so" in shop.ok("up"), shop.starts(SEED)) == (True, 1)
+    shop.cluster.run(shop.cluster.machines[1].die())
+    wait("the loss", SECONDS, lambda: "machine away" in shop.ok("volume", "ls"), pause=0.1)
+    shop.ok("restore", "--yes", "--machine=core-c")
+    await_seed(shop, "exited", "c")
+    assert shop.starts(SEED) == 1
+
+
+def test_it_runs_again_when_a_person_starts_or_changes_it(shop: Shop):
+    deploy_and_end(shop)
+    shop.ok("volume", "move", "shop_data", "core-b")
+    await_seed(shop, "exited", "b")
+    shop.cluster.run(shop.cluster.machines[1].systemd.start(SEED))  # as the machine does for "flotilla start"
+    wait("no record of its exit", SECONDS, lambda: not read_image(shop).targets[SEED].exited, pause=0.05)
+    shop.ok("volume", "move", "shop_data", "core-c")
+    await_seed(shop, "running", "c")
+    for again in (lambda: (shop.ok("stop"), shop.ok("start")), lambda: (write(shop, "fill more"), shop.ok("up"))):
+        shop.cluster.call(lambda: shop.cluster.machines[2].systemd.end(SEED))
+        wait("the record of its exit", SECONDS, lambda: read_image(shop).targets[SEED].exited, pause=0.05)
+        again()
+        await_seed(shop, "running", "c")
+    assert shop.starts(SEED) == 5
+
+
+def test_a_clone_runs_it_only_if_its_file_has_changed_it(shop: Shop):
+    deploy_and_end(shop)
+    shop.ok("backup")
+    shop.ok("up", "-p", "same", "--clone=shop")
+    write(shop, "fill more")
+    shop.ok("up", "-p", "other", "--clone=shop")
+    units = ("same-db@1.service", "same-seed@1.service", "other-seed@1.service")
+    assert [shop.starts(name) for name in units] == [1, 0, 1]
+
+
+def test_a_global_service_stays_exited_on_each_machine_by_itself(shop: Shop):
+    shop.up(1, "seed: {image: seed, restart: 'no', deploy: {mode: global}}")
+    (unit,) = (name for name in shop.cluster.running() if "seed" in name)
+    shop.cluster.call(lambda: shop.cluster.machines[0].systemd.end(unit))
+
+    def list_done():
+        return [key[0][0] for key, one in read_image(shop).assigns.items() if key[1] == unit and one.done]
+
+    wait("the record of its exit", SECONDS, lambda: list_done() == ["a"], pause=0.05)
