@@ -134,7 +134,7 @@ class ListBackups(_UsesRepository, Call[BackupList]):
 
 @dataclass(frozen=True)
 class Dump:
-    """A command in a unit's container that prints a tar archive, which is saved in place of a folder's files.
+    """A command in a unit's container that prints a tar archive, which replaces its files in a folder.
 
     :ivar folder: in the container; "" if ``command`` is POSTGRES
     :ivar mounts: by the container's folders, the volume there and the subfolder of it

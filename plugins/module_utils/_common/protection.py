@@ -35,9 +35,9 @@ class SavedVolume:
     """A volume or folder in a backup.
 
     :ivar id: as in its record; "" for that of a global service
-    :ivar size: bytes that it took on the disk
+    :ivar size: bytes of its files on the disk, and of its dumps
     :ivar snapshot: restic's id of the snapshot with its files
-    :ivar dumps: by a path in it ("" for its top), the id of the snapshot with the tar archive that belongs there
+    :ivar dumps: by a path in it ("" for its top), the id of the snapshot with the tar archive to unpack there
     """
 
     name: str
@@ -97,11 +97,26 @@ class BackupList:
     """The backups of a repository, the oldest first, and its address without credentials.
 
     :ivar local_to: the id of the machine that has read it, if it is on that one's own disk
+    :ivar unreadable: the ids of the snapshots that restic could not read; each may be a backup that is not listed
     """
 
     backups: tuple[Backup, ...] = ()
     address: str = ""
     local_to: str = ""
+    unreadable: tuple[str, ...] = ()
+
+    @property
+    def warning(self) -> str:
+        """Why backups may be missing from the list, or ""."""
+        return describe_unreadable(self.address, self.unreadable) if self.unreadable else ""
+
+
+def describe_unreadable(address: str, snapshots: Iterable[str]) -> str:
+    """Return a sentence about snapshots that restic cannot read, with what to do."""
+    return (
+        f"restic cannot read these snapshots in {address}: {', '.join(snapshots)}. If that lasts, repair their files in"
+        " its folder snapshots, or remove them"
+    )
 
 
 @dataclass(frozen=True)

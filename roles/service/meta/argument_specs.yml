@@ -236,8 +236,8 @@ argument_specs:
       dump:
         description: >-
           How backups read its database while it runs. V(postgres) takes a base backup of PostgreSQL. Otherwise it maps
-          a folder to a shell command in the container that prints a tar archive, which is saved in place of the
-          folder's files.
+          a folder to a shell command in the container that prints a tar archive, which is saved in place of the files
+          that it has. The folder's other files are saved as they are.
         type: raw
       standby:
         description: >-

@@ -7,23 +7,28 @@
 from __future__ import annotations
 
 import contextlib
+import io
 import os
 import posixpath
 import socket
 import subprocess
+import tarfile
 import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
+from typing import NamedTuple
 
 from ..client.errors import CtlError
 from ..client.session import local_machine_id
 from ..common.data_calls import POSTGRES, CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
 from ..common.machine_requests import COPY_SECONDS
-from ..common.protection import SNAPSHOT, Backup, BackupList, SavedVolume
+from ..common.protection import SNAPSHOT, Backup, BackupList, SavedVolume, describe_unreadable
 from ..common.volumes import covers, outermost, time_text
 from . import pool, restic, volume_tasks
+from .dumps import Contents, copy_archive, escape_glob
 from .programs import output, run
 from .restic import Listing, Repository
 from .storage import Storage
@@ -51,7 +56,7 @@ def list_backups(repository: Repository, call: ListBackups) -> BackupList:
     address, is_known = repository.address, repository.address == call.known
     hint = "bring it back, or give backup another target" if is_known else "check backup.target and backup.environment"
     try:
-        backups = repository.read(create=call.prepare and not is_known).backups
+        listing = repository.read(create=call.prepare and not is_known)
         if call.prepare:
             repository.check_writable()
     except CtlError as error:
@@ -61,9 +66,11 @@ def list_backups(repository: Repository, call: ListBackups) -> BackupList:
                 f" 'restic --repo {address} key add'"
             ) from None
         raise CtlError(f"cannot use the repository {address} ({error}): {hint}") from None
-    if is_known and not backups:
+    if is_known and not (listing.backups or listing.unreadable):
         raise CtlError(f"the repository {address} has had backups, and is empty: {hint}")
-    return BackupList(tuple(backups), address, local_machine_id() * repository.is_on_own_disk)
+    return BackupList(
+        tuple(listing.backups), address, local_machine_id() * repository.is_on_own_disk, listing.unreadable
+    )
 
 
 def locate_folder(folder: str, mounts: Mapping[str, Sequence[str]], names: Sequence[str]) -> tuple[str, str]:
@@ -77,36 +84,73 @@ def locate_folder(folder: str, mounts: Mapping[str, Sequence[str]], names: Seque
     return name, posixpath.normpath(f"/./{source.removeprefix(name)}/{subfolder}/{folder.removeprefix(target)}")[1:]
 
 
-def _save_archive(repository: Repository, container: str, command: str, token: str) -> str:
-    """Save what a command prints in a container, and return the snapshot's id."""
+class _SavedDump(NamedTuple):
+    """The volume that a dump is of, the path in it, the id of its snapshot, and what it has."""
+
+    volume: str
+    path: str
+    snapshot: str
+    contents: Contents
+
+    @property
+    def patterns(self) -> list[str]:
+        """Globs for the files that it replaces, relative to the volume."""
+        return [posixpath.join(escape_glob(self.path), one) for one in self.contents.replaces]
+
+
+def _store_archive(repository: Repository, source: io.BufferedIOBase, token: str) -> tuple[str, Contents]:
+    """Save a tar archive, and return the snapshot's id and the contents. Also raises tarfile.TarError."""
+    reading, writing = os.pipe()
+
+    def save() -> str:
+        with open(reading, "rb") as pipe:  # once it is closed, nothing waits to write to a restic that has failed
+            return repository.save_dump(pipe.fileno(), token)
+
+    with ThreadPoolExecutor(1) as executor:
+        saved = executor.submit(save)
+        try:
+            with open(writing, "wb") as pipe:
+                contents = copy_archive(source, pipe.write)
+        except BrokenPipeError:
+            saved.result()
+            raise
+        return saved.result(), contents
+
+
+def _save_archive(repository: Repository, container: str, command: str, token: str) -> tuple[str, Contents]:
+    """Save what a command prints in a container, and return the snapshot's id and the archive's contents."""
     ours, theirs = socket.socketpair()  # unlike a pipe, it can be looked into
-    words, snapshot = ["docker", "exec", container, "sh", "-c", command], ""
+    words, saved = ["docker", "exec", container, "sh", "-c", command], None
+    problem = "its command has printed no tar archive with files: end it with 'tar -C FOLDER -c FILE'"
     with tempfile.TemporaryFile("w+", errors="replace") as problems:
         with (
             subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=theirs.fileno(), stderr=problems) as dump,
             contextlib.closing(ours),
+            ours.makefile("rb") as source,
         ):
             theirs.close()
             header = ours.recv(512, socket.MSG_PEEK | socket.MSG_WAITALL)
-            if header[257:262] == b"ustar":
-                snapshot = repository.save_dump(ours.fileno(), token)
+            if is_archive := header[257:262] == b"ustar":
+                try:
+                    saved = _store_archive(repository, source, token)
+                except tarfile.TarError as error:
+                    problem = f"its archive is cut short or damaged ({error}): try its command with 'flotilla exec'"
         problems.seek(0)
-        if dump.returncode and (snapshot or len(header) < 512):
+        if dump.returncode and (is_archive or len(header) < 512):
             raise restic.ProgramError("its command", dump.returncode, problems.read())
-    if not snapshot:
-        raise CtlError("its command has printed no tar archive with files: end it with 'tar -C FOLDER -c .'")
-    return snapshot
+    if saved is None:
+        raise CtlError(problem)
+    return saved
 
 
-def _save_dump(repository: Repository, dump: Dump, call: SaveVolumes, container: str) -> tuple[str, str, str]:
-    """Return the volume that a dump is of, the path in it, and the snapshot's id."""
+def _save_dump(repository: Repository, dump: Dump, call: SaveVolumes, container: str) -> _SavedDump:
     folder, command = dump.folder, dump.command
     try:
         if command == POSTGRES:
-            folder = restic.run(["docker", "exec", container, "sh", "-c", _FIND_POSTGRES]).strip()
+            folder = restic.run(["docker", "exec", container, "sh", "-c", _FIND_POSTGRES]).stdout.strip()
             command = _DUMP_POSTGRES
         place = locate_folder(posixpath.normpath(folder), dump.mounts, outermost(one.name for one in call.volumes))
-        return *place, _save_archive(repository, container, command, call.token)
+        return _SavedDump(*place, *_save_archive(repository, container, command, call.token))
     except CtlError as error:
         raise CtlError(f"the dump of {dump.unit} has failed: {error}") from None
 
@@ -155,21 +199,27 @@ def _list_current(call: SaveVolumes) -> list[Storage]:
     return [one for one in storages if one.path and one.name in outermost(record.name for record in call.volumes)]
 
 
+def _measure(storage: Storage, dumps: Sequence[_SavedDump]) -> int:
+    """Return the bytes that a backup holds of a volume: its dumps, and the files that these do not replace."""
+    without = [pattern for one in dumps for pattern in one.patterns]
+    files = Storage(storage.bound or storage.name).size(volume_tasks.MEASURE_SECONDS, without)
+    return files + sum(one.contents.size for one in dumps)
+
+
 def save_volumes(repository: Repository, call: SaveVolumes) -> Backup:
     """Save the dumps, and then the files; return this machine's part of the backup."""
     with volume_tasks.supersede(f"backup of {call.application}"):
-        begun, dumps = time.time(), dict[str, dict[str, str]]()
+        begun = time.time()
         if not (storages := _list_current(call)):
             return Backup(begun)
         os.nice(0 if call.since else 10)  # services wait for the second pass
         containers = {one.unit: _find_container(one.unit) for one in call.dumps}
-        for dump in (one for one in call.dumps if containers[one.unit]):
-            name, path, snapshot = _save_dump(repository, dump, call, containers[dump.unit])
-            dumps.setdefault(name, {})[path] = snapshot
+        saved = (_save_dump(repository, one, call, containers[one.unit]) for one in call.dumps if containers[one.unit])
+        dumps = {(one.volume, one.path): one for one in saved}.values()
         for dump in (one for one in call.dumps if not containers[one.unit]):
             for source, _subfolder in dump.mounts.values():  # its files are read instead
                 volume_tasks.require_unwritten(Storage(source))
-        without = [f"{restic.format_path(name)}/{path}".rstrip("/") for name in dumps for path in dumps[name]]
+        without = [f"{restic.format_path(one.volume)}/{pattern}" for one in dumps for pattern in one.patterns]
         with _open_folders(call, storages) as folders:
             snapshot = repository.save_files(folders, call.token, without)
         if started := [unit for unit, container in containers.items() if not container and _find_container(unit)]:
@@ -177,9 +227,9 @@ def save_volumes(repository: Repository, call: SaveVolumes) -> Backup:
     records = {one.name: one for one in call.volumes}
     volumes = []
     for one in storages:
-        size = 0 if call.since else Storage(one.bound or one.name).size(volume_tasks.MEASURE_SECONDS)
-        record = records[one.name]
-        volumes.append(SavedVolume(one.name, record.machine, record.id, size, snapshot, dumps.get(one.name, {})))
+        record, own = records[one.name], [dump for dump in dumps if dump.volume == one.name]
+        size, parts = 0 if call.since else _measure(one, own), {dump.path: dump.snapshot for dump in own}
+        volumes.append(SavedVolume(one.name, record.machine, record.id, size, snapshot, parts))
     return Backup(begun, volumes=tuple(volumes), local_to=volumes[0].machine * repository.is_on_own_disk)
 
 
@@ -214,13 +264,19 @@ def _prune(repository: Repository, listing: Listing, call: CommitBackup) -> None
 def commit_backup(repository: Repository, call: CommitBackup) -> str:
     """Make a backup of its parts, and remove old ones. Returns why those stay, or "": the new one is good anyway."""
     listing = repository.read()
-    if _list_parts([call.backup]) - {one.id for one in listing.parts}:
+    lacking = _list_parts([call.backup]) - {one.id for one in listing.parts}
+    if unreadable := sorted(lacking.intersection(listing.unreadable)):
+        raise CtlError(describe_unreadable(repository.address, unreadable))
+    if lacking:
         raise CtlError(
             f"{repository.address} lacks what other machines have saved there: give backup a target that is the same"
             " storage on all machines"
         )
-    backup = replace(call.backup, number=max((one.number for one in listing.backups), default=0) + 1)
-    repository.save_record(backup)
+    # the unreadable ones may be the newest backups, which this one has to follow
+    last = max((one.number for one in listing.backups), default=0) + len(listing.unreadable)
+    repository.save_record(backup := replace(call.backup, number=last + 1))
+    if listing.unreadable:  # their parts would look like leftovers
+        return f"no old backup is removed, as {describe_unreadable(repository.address, listing.unreadable)}"
     try:
         if call.keep_from:
             _prune(repository, Listing([*listing.backups, backup], listing.parts), call)
@@ -235,7 +291,8 @@ def check_repository(repository: Repository, _call: CheckRepository) -> None:
     try:
         # the cluster makes no backup meanwhile, and a lock that is left would keep the next ones out
         repository.restic("check", "--no-lock", "--read-data", "--quiet")
-        listing = repository.read()
+        if (listing := repository.read()).unreadable:
+            raise CtlError(f"restic cannot read the snapshot {listing.unreadable[0]}")
         if broken := [one for one in listing.backups if _list_parts([one]) - {part.id for part in listing.parts}]:
             raise CtlError(f"the backup of {time_text(broken[-1].time)} lacks a snapshot")
     except CtlError as error:

@@ -73,6 +73,13 @@ class ProgramError(CtlError):
         self.status, self.stderr, self.stdout = status, stderr, stdout
 
 
+class Output(NamedTuple):
+    """What a program has printed that has ended with 0."""
+
+    stdout: str
+    stderr: str
+
+
 class Part(NamedTuple):
     """A snapshot with files, the token of the operation that made it, and its time in seconds since the epoch."""
 
@@ -82,16 +89,23 @@ class Part(NamedTuple):
 
 
 class Listing(NamedTuple):
-    """What a repository has of ours: its backups, the oldest first, and all snapshots with files."""
+    """What a repository has of ours: its backups, the oldest first, and all snapshots with files.
+
+    :ivar unreadable: the short ids of the snapshots that restic could not read. Each may be a backup or a part
+    """
 
     backups: list[Backup]
     parts: list[Part]
+    unreadable: tuple[str, ...] = ()
 
 
-def read_listing(text: str) -> Listing:
-    """Return what ``restic snapshots --json`` says. Snapshots of others are left out. Raises ValueError."""
-    backups, parts = [], []
-    for snapshot in json.loads(text) or []:
+def read_listing(text: str, stored: Sequence[str] = ()) -> Listing:
+    """Return what ``restic snapshots --json`` says. Snapshots of others are left out. Raises ValueError.
+
+    :arg stored: the ids of snapshots that the text should have
+    """
+    backups, parts, snapshots = [], [], json.loads(text) or []
+    for snapshot in snapshots:
         for tag in snapshot.get("tags") or []:
             if tag.startswith(RECORD):
                 record = json.loads(zlib.decompress(base64.b64decode(tag.removeprefix(RECORD))))
@@ -99,7 +113,8 @@ def read_listing(text: str) -> Listing:
             elif tag.startswith(PART):
                 made = datetime.fromisoformat(snapshot["time"]).timestamp()
                 parts.append(Part(snapshot["short_id"], tag.removeprefix(PART), made))
-    return Listing(sorted(backups, key=lambda one: (one.number, one.time)), parts)
+    unreadable = sorted(one[:8] for one in {*stored} - {snapshot["id"] for snapshot in snapshots})
+    return Listing(sorted(backups, key=lambda one: (one.number, one.time)), parts, tuple(unreadable))
 
 
 def summary(stderr: str) -> str:
@@ -148,8 +163,8 @@ def run(
     guard: Callable[[int], None] = lambda _pid: None,
     stdin: int = subprocess.DEVNULL,
     stdout: int = subprocess.PIPE,
-) -> str:
-    """What a program prints; :class:`ProgramError` when it fails.
+) -> Output:
+    """Return what a program prints; :class:`ProgramError` when it fails.
 
     :arg guard: is called with its process id while it runs, and interrupts it by raising :class:`CtlError`
     """
@@ -177,7 +192,7 @@ def run(
             raise CtlError(f"{exc} ({without_credentials(last)})" if last else str(exc)) from None
     if process.returncode:
         raise ProgramError(words[0], process.returncode, problem, said or "")
-    return said or ""
+    return Output(said or "", problem)
 
 
 def format_path(volume: str) -> str:
@@ -225,11 +240,14 @@ class Repository:
         """Whether it is in a folder that is lost with this machine, and that no other machine finds."""
         if not (path := self.location.removeprefix("local:")).startswith("/"):
             return False
-        kind = run(["findmnt", "--noheadings", "--output=FSTYPE", f"--target={path}"]).split()[-1]
+        kind = run(["findmnt", "--noheadings", "--output=FSTYPE", f"--target={path}"]).stdout.split()[-1]
         return not kind.startswith((*REMOTE_TYPES, "fuse."))
 
     def restic(self, *words: str, folders: Mapping[str, Path] | None = None, **streams: int) -> str:
         """Run restic, and return what it prints. ``streams`` are ``stdin`` and ``stdout``, as descriptors."""
+        return self._run(*words, folders=folders, **streams).stdout
+
+    def _run(self, *words: str, folders: Mapping[str, Path] | None = None, **streams: int) -> Output:
         command = ["restic", *words] if folders is None else wrap_with_volumes(folders, ["restic", *words])
         environment = {"RESTIC_CACHE_DIR": CACHE, "RESTIC_REPOSITORY": self.location, **self.environment}
         check_stall = _stall_check(self.address)
@@ -247,13 +265,24 @@ class Repository:
                 f"{exc}; wait for that program, or if it has ended: restic --repo {self.address} unlock --remove-all"
             ) from None
 
+    def _list(self) -> Listing:
+        """Before 0.20, restic leaves out a snapshot that it cannot read, warns, and ends with 0."""
+        words = ("snapshots", "--json", "--no-lock")
+        if not (first := self._run(*words)).stderr:
+            return read_listing(first.stdout)
+        # The warnings differ by version, and those of ssh are harmless. So the names of the files decide.
+        stored = self.restic("list", "snapshots", "--no-lock", "--quiet").split()
+        listing = read_listing(first.stdout, stored)
+        # the failure may have passed, or a snapshot is newer than the first listing
+        return read_listing(self.restic(*words), stored) if listing.unreadable else listing
+
     def read(self, create: bool = False) -> Listing:
         """Return what it has. One that does not answer is no empty one.
 
         :arg create: whether to create the repository when there is none
         """
         try:
-            return read_listing(self.restic("snapshots", "--json", "--no-lock"))
+            return self._list()
         except ProgramError as exc:
             if not create or is_wrong_password(exc):
                 raise
@@ -272,11 +301,10 @@ class Repository:
     def save_files(self, folders: Mapping[str, Path], token: str, without: Sequence[str]) -> str:
         """Make a snapshot of volumes, and return its id. Only files that are deleted meanwhile may be missing.
 
-        :arg without: paths in the snapshot, of folders that are saved empty
+        :arg without: glob patterns for paths in the snapshot that are left out
         """
-        patterns = (re.sub(r"[][*?\\]", r"\\\g<0>", f"{MOUNTS}{path}") for path in without)
         try:
-            options = (f"--tag={PART}{token}", *(f"--exclude={one}/*" for one in patterns))
+            options = (f"--tag={PART}{token}", *(f"--exclude={MOUNTS}{one}" for one in without))
             return _find_snapshot_id(self.restic("backup", *options, ".", folders=folders))
         except ProgramError as exc:
             if exc.status != _INCOMPLETE or not only_vanished(exc.stderr):
@@ -302,7 +330,7 @@ class Repository:
         self.restic("restore", snapshot, "--no-lock", "--no-cache", "--target=.", *only, folders=folders)
 
     def restore_dump(self, snapshot: str, folder: Path, path: str) -> None:
-        """Unpack the archive of a snapshot at a path below a folder."""
+        """Unpack the archive of a snapshot at a path below a folder, over the files that are there."""
         options = ("--numeric-owner", "--preserve-permissions", "--no-overwrite-dir", "--ignore-zeros")
         tar = wrap_with_volumes({"volume": folder}, ["tar", "--extract", f"--directory=volume/{path}", *options])
         with tempfile.TemporaryFile("w+", errors="replace") as problems:

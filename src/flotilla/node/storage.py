@@ -18,6 +18,7 @@ import re
 import secrets
 import shutil
 import socket
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -28,6 +29,7 @@ from ..common.atomic_file import write_atomic
 from ..common.unit.records import SYSTEM_FOLDERS
 from ..common.volumes import MARKER, UNRECORDED, VOLUME_NAME, Marker, Volume, is_bind, is_folder, overlaps
 from . import pool
+from .dumps import escape_glob
 from .foreign_containers import describe_foreign
 from .programs import output, reason, run
 from .required_volumes import release
@@ -171,10 +173,14 @@ class Storage:
         with os.scandir(self.path) as entries:
             return all(entry.name == "lost+found" for entry in entries)
 
-    def size(self, seconds: int = 0) -> int:
-        """Return the bytes that it takes on the disk; 0 if they are not counted in so many seconds (0: any time)."""
+    def size(self, seconds: int = 0, without: Sequence[str] = ()) -> int:
+        """Return the bytes that it takes on the disk; 0 if they are not counted in so many seconds (0: any time).
+
+        :arg without: glob patterns for paths in it that do not count
+        """
+        options = ["--summarize", "-B1", *(f"--exclude={escape_glob(str(self.path))}/{one}" for one in without)]
         # du fails for files that go meanwhile, and counts the others
-        counted = run("timeout", str(seconds), "du", "--summarize", "-B1", f"{self.path}/") if self.path else None
+        counted = run("timeout", str(seconds), "du", *options, f"{self.path}/") if self.path else None
         return int(counted.stdout.split()[0]) if counted and counted.stdout else 0
 
     def containers(self, writable: bool) -> tuple[str, ...]:

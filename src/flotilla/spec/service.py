@@ -217,7 +217,7 @@ class Service:
     dump: object = key(
         "How backups read its database while it runs. V(postgres) takes a base backup of PostgreSQL. Otherwise it maps"
         " a folder to a shell command in the container that prints a tar archive, which is saved in place of the"
-        " folder's files.",
+        " files that it has. The folder's other files are saved as they are.",
         default="",
         guard=True,
     )

@@ -95,7 +95,10 @@ def backup_command(context: Context) -> int:
 
 
 def ls_command(context: Context) -> int:
-    backups = context.cluster.list_backups(context.name, _lend_settings(context)).backups
+    listing = context.cluster.list_backups(context.name, _lend_settings(context))
+    if listing.warning:
+        err(f"warning: backups may be missing from this list, as {listing.warning}")
+    backups = listing.backups
     rows = [
         [time_text(one.time), one.release, one.method, size_text(one.size), ", ".join(one.describe()["volumes"])]
         for one in backups

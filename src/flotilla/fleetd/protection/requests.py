@@ -147,7 +147,8 @@ class Requests:
         if origin == BACKUP:
             listing = await self._list(image, deployment, settings, request.machine)
             until = request.until or restore_plan.choose_time(image, deployment.name, listing)
-            copy = restore_plan.choose_backup(listing, replace(request, until=until), settings)
+            newest = image.get_protection(deployment.name).backup
+            copy = restore_plan.choose_backup(listing, replace(request, until=until), settings, newest)
         else:
             copy = restore_plan.find_copy(image, replace(request, origin=origin))
         if copy.plan.origin == STANDBY and request.until and int(copy.plan.time) > request.until:

@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import math
 import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -13,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from ...common.protection import (
     UPLOAD,
     VOLUME,
+    Backup,
     BackupList,
     OperationRequest,
     Protection,
@@ -49,9 +51,18 @@ def is_lost(volume: Volume, image: Image) -> bool:
     return volume.missing or image.is_gone(volume.machine)
 
 
-def choose_backup(listing: BackupList, request: OperationRequest, settings: str) -> Copy:
-    """Return the newest backup until the request's time. Times are listed in whole seconds. Raises RefusedError."""
+def choose_backup(listing: BackupList, request: OperationRequest, settings: str, newest: Backup | None) -> Copy:
+    """Return the newest backup until the request's time. Times are listed in whole seconds. Raises RefusedError.
+
+    :param newest: the last one that the cluster has made, if it knows of any
+    """
     name, backups = request.application, listing.backups
+    meant = min(request.until or math.inf, newest.time if newest else math.inf)
+    if listing.unreadable and not any(int(one.time) <= meant < int(one.time) + 1 for one in backups):
+        raise RefusedError(
+            f"the backup to restore may be unreadable, and nothing is replaced: try again, or give --time the exact"
+            f" time of one from 'flotilla -p {name} backup ls'. {listing.warning}"
+        )
     if not backups:
         raise RefusedError(f"{name} has no backup yet: make one with 'flotilla -p {name} backup'")
     if not (earlier := [one for one in backups if not request.until or int(one.time) <= request.until]):

@@ -1,0 +1,188 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""A machine's work on backups with real restic, in a folder. Volumes are folders, and a container is a shell."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import shutil
+import subprocess
+import tarfile
+import time
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from support import debian
+from support.restic_repository import create_repository
+
+from flotilla.client.errors import CtlError
+from flotilla.common.data_calls import CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
+from flotilla.common.protection import LIVE, Backup, BackupList, OperationRequest, SavedVolume
+from flotilla.common.volumes import Volume
+from flotilla.fleetd.protection.restore_plan import choose_backup
+from flotilla.fleetd.volumes.users import RefusedError
+from flotilla.node import backups, dumps, restic, volume_tasks
+
+DAY = 86400
+DOCKER = """#!/bin/sh
+case "$*" in exec*) shift 2; exec "$@";; *--filter=label=flotilla.unit=*) echo container;; esac"""
+
+
+@pytest.fixture
+def repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> restic.Repository:
+    (programs := tmp_path / "bin").mkdir()
+    (programs / "restic").symlink_to(debian.program("restic", "restic"))
+    (programs / "docker").write_text(DOCKER)
+    (programs / "docker").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{programs}:{os.environ['PATH']}")
+    monkeypatch.setattr(restic, "RUNTIME", str(tmp_path))
+    for name in ("CACHE", "MOUNTS"):
+        monkeypatch.setattr(restic, name, str(tmp_path / name.lower()))
+    monkeypatch.setattr(volume_tasks, "STATE", tmp_path / "state")
+    monkeypatch.setattr(backups, "local_machine_id", lambda: "m")
+    monkeypatch.setattr(os, "nice", lambda _increment: 0)
+    create_repository(tmp_path / "repository", "word")
+    return restic.Repository(str(tmp_path / "repository"), {"RESTIC_PASSWORD": "word"})
+
+
+def save_part(repository, folder, days_ago):
+    """Return the call that makes a backup of a new part, and keeps 30 days."""
+    moment, token = time.time() - days_ago * DAY, f"token{days_ago}"
+    (folder / "rows").write_text(token)
+    when = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(moment))
+    said = repository.restic("backup", f"--time={when}", f"--tag={restic.PART}{token}", str(folder / "rows"))
+    volume = SavedVolume("data", "m", "id", snapshot=said.split()[-2])
+    return CommitBackup("", token, Backup(moment, volumes=(volume,)), time.time() - 30 * DAY)
+
+
+def test_a_backup_whose_record_cannot_be_read_for_a_while_keeps_its_data_and_its_place(repository, tmp_path):
+    repository.save_record(replace(save_part(repository, tmp_path, 5).backup, number=1))
+    (old,) = repository.read().backups
+    tonight, record = save_part(repository, tmp_path, 0), tmp_path / "repository/snapshots" / old.id
+    shutil.rmtree(restic.CACHE)  # as on a machine that has not made the older backup
+    content = record.read_bytes()
+    record.chmod(0o600)
+    record.write_bytes(content[:10])
+    warning = backups.commit_backup(repository, tonight)
+    listed = backups.list_backups(repository, ListBackups(""))
+    record.write_bytes(content)
+    listing = repository.read()
+    assert old.volumes[0].snapshot in {one.id for one in listing.parts}
+    assert [(one.number, one.time) for one in listing.backups] == [(1, old.time), (2, tonight.backup.time)]
+    assert (warning.startswith("no old backup is removed"), old.id[:8] in warning) == (True, True)
+    assert (len(listed.backups), listed.unreadable) == (1, (old.id[:8],))
+
+
+def play_listing(folder, stored):
+    """Return a repository whose restic warns, lists one part, and has the files of these snapshots."""
+    part = {"id": "a" * 64, "short_id": "a" * 8, "time": "2026-01-01T00:00:00Z", "tags": [f"{restic.PART}t"]}
+    script = f"case $1 in snapshots) echo '{json.dumps([part])}'; echo Warning >&2;; list) echo {stored};; esac"
+    (folder / "restic").write_text(f"#!/bin/sh\n{script}\n")
+    (folder / "restic").chmod(0o755)
+    return restic.Repository("sftp:b:/b", {"PATH": f"{folder}:{os.environ['PATH']}"})
+
+
+def test_a_warning_of_ssh_makes_no_listing_incomplete(tmp_path):
+    assert play_listing(tmp_path, "a" * 64).read().unreadable == ()
+
+
+def test_an_unreadable_snapshot_is_not_taken_for_a_missing_one(tmp_path, monkeypatch):
+    monkeypatch.setattr(os, "nice", lambda _increment: 0)
+    monkeypatch.setattr(backups, "local_machine_id", lambda: "m")
+    repository = play_listing(tmp_path, f"{'a' * 64} {'b' * 64}")
+    assert backups.list_backups(repository, ListBackups("", known="sftp:b:/b")).unreadable == ("b" * 8,)
+    with pytest.raises(CtlError, match=r"cannot read .* bbbbbbbb"):
+        backups.commit_backup(
+            repository, CommitBackup("", "t", Backup(1, volumes=(SavedVolume("v", "m", snapshot="b" * 8),)), 0)
+        )
+    with pytest.raises(CtlError, match=r"fails its check .* bbbbbbbb"):
+        backups.check_repository(repository, CheckRepository(""))
+
+
+@pytest.mark.parametrize(
+    ("until", "newest", "chosen"),
+    [
+        (0, 20.5, 20.5),
+        (99, 20.5, 20.5),
+        (10, 30.5, 10.5),
+        (10.5, None, 10.5),
+        (0, 30.5, None),
+        (15, 20.5, None),
+        (0, None, None),
+    ],
+)
+def test_a_restore_takes_no_older_backup_in_place_of_one_that_may_be_unreadable(until, newest, chosen):
+    listing = BackupList((Backup(10.5), Backup(20.5)), "sftp:b:/b", unreadable=("0123abcd",))
+    given = listing, OperationRequest("shop", "restore", "", until=until), "", newest and Backup(newest)
+    if chosen:
+        assert choose_backup(*given).plan.time == chosen
+    else:
+        with pytest.raises(RefusedError, match=r"may be unreadable.*0123abcd"):
+            choose_backup(*given)
+
+
+def write_files(folder, files):
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+
+
+def save_with_dump(repository, volume, command):
+    dump = Dump("db", command, "/data/a[1]", {"/data": (str(volume), "")})
+    call = SaveVolumes("", "shop", "token", LIVE, (Volume(str(volume), "m"),), (dump,))
+    return backups.save_volumes(repository, call).volumes[0]
+
+
+@pytest.mark.root
+def test_a_backup_has_the_dump_and_all_other_files_and_their_size(repository, tmp_path):
+    volume, copy, restored = tmp_path / "volume", tmp_path / "copy", tmp_path / "restored"
+    kept = {"beside": "1", "a[1]/key.pem": "2", "a[1]/attachments/db": "3" * 300_000, "a[1]/db-walrus": "4"}
+    dumped = {"a[1]/db": "whole" * 40_000, "a[1]/pg/PG_VERSION": "17"}
+    write_files(
+        volume, {**kept, "a[1]/db": "torn" * 500_000, "a[1]/db-wal": "later" * 500_000, "a[1]/pg/base/1": "torn"}
+    )
+    write_files(copy, dumped)
+    saved = save_with_dump(repository, volume, f"tar -C '{copy}/a[1]' -c .")
+    restored.mkdir()
+    repository.restore_files(saved.snapshot, {saved.name: restored})
+    ((path, snapshot),) = saved.dumps.items()
+    repository.restore_dump(snapshot, restored, path)
+    found = {str(one.relative_to(restored)): one.read_text() for one in restored.rglob("*") if one.is_file()}
+    assert (sorted(found), found == kept | dumped) == (sorted(kept | dumped), True)
+    assert 500_000 < saved.size < 600_000
+
+
+def test_a_dump_that_fails_is_no_archive_or_is_cut_short_makes_no_backup(repository, tmp_path):
+    write_files(volume := tmp_path / "volume", {"db": "rows" * 100_000})
+    for command, said in (
+        ("echo rows", "no tar archive"),
+        (f"tar -C {volume} -c db; echo too late >&2; exit 3", "too late"),
+        (f"tar -C {volume} -c db | head -c 200000", "cut short"),
+    ):
+        with pytest.raises(CtlError, match=f"the dump of db has failed: .*{said}"):
+            save_with_dump(repository, volume, command)
+    with pytest.raises(CtlError, match="wrong password"):
+        save_with_dump(replace(repository, environment={"RESTIC_PASSWORD": "other"}), volume, f"tar -C {volume} -c db")
+
+
+def test_the_logs_of_every_sqlite_database_are_left_out_however_many_files_a_dump_has(tmp_path):
+    write_files(tmp_path, {"small.db": "SQLite format 3\0", **{f"{number}": "x" * 100 for number in range(1000)}})
+    archive, copy = (
+        subprocess.run(["tar", "-C", tmp_path, "-c", "."], capture_output=True, check=True).stdout,
+        io.BytesIO(),
+    )
+    contents = dumps.copy_archive(io.BytesIO(archive), copy.write)
+    assert (copy.getvalue() == archive, contents.size) == (True, len(archive))
+    assert ("small.db-wal" in contents.replaces, len(contents.replaces) < 1100) == (True, True)
+
+
+def test_a_base_backup_of_postgresql_replaces_its_whole_folder():
+    with tarfile.open(fileobj=(archive := io.BytesIO()), mode="w") as tar:
+        for name in ("backup_label", "base/1/PG_VERSION", "PG_VERSION"):
+            tar.addfile(tarfile.TarInfo(name), io.BytesIO())
+    assert dumps.copy_archive(io.BytesIO(archive.getvalue()), len).replaces == ("*",)
