@@ -19,7 +19,7 @@ from support.wait import wait
 
 from flotilla.cli.flotilla.backups import parse_until
 from flotilla.common import protocol
-from flotilla.common.data_calls import FoundVolume, Inventory, ListData
+from flotilla.common.data_calls import FoundVolume, InstallVolumes, Inventory, ListData
 from flotilla.common.protection import OperationRequest, Protection
 from flotilla.common.volumes import Marker, Volume, time_text
 from flotilla.fleetd.protection import operations, verify
@@ -297,11 +297,55 @@ def test_lost_data_of_an_application_that_is_down_are_named(saved: Shop) -> None
     assert not saved.ok("restore", "--lost", "--yes")
 
 
-def test_a_restore_fails_with_a_migration_that_it_repeats(saved: Shop) -> None:
+def test_a_restore_fails_with_a_migration_that_it_repeats_and_says_how_to_go_back(
+    saved: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster, answer, aside = saved.cluster, saved.cluster._pretend, {}
+
+    def answer_and_set_aside(letter: str, call: Any) -> Any:
+        if isinstance(call, InstallVolumes) and not call.dry_run:
+            name = f"shop_data.{call.label}"
+            record = Volume(name, "", "shop", used=True, id=call.token, copy_of="shop_data", label=call.label)
+            aside[name] = FoundVolume(name, Marker(1, record=record))
+        result = answer(letter, call)
+        if isinstance(call, ListData) and letter == "a":
+            return replace(result, volumes=(*result.volumes, *aside.values()))
+        return result
+
+    monkeypatch.setattr(cluster, "_pretend", answer_and_set_aside)
     write(saved, 2)
     saved.ok("up")
+    cluster.fail("migrate:2")
+    said = saved.refused("restore", "--yes")
+    assert "Replica migrate failed" in said
+    for machine in cluster.machines:
+        machine.systemd.failing.clear()
+    saved.ok(*said.partition("go back with 'flotilla ")[2].partition("'")[0].split(), "--yes")
+    assert (is_up(saved), "up to date" in saved.ok("up")) == (True, True)
+
+
+def test_a_restore_that_makes_no_sense_stops_nothing(saved: Shop) -> None:
+    assert "give a later time, from 'flotilla -p shop backup ls'" in saved.refused(
+        "restore", "--yes", "--time=2020-01-01"
+    )
+    assert "no terminal" in saved.refused("restore")
+    assert "has no volume nothing" in saved.refused("restore", "--yes", "nothing")
+    assert saved.starts(DB) == 2
+    saved.ok("restore", "--yes", f"--time={' '.join(saved.ok('backup', 'ls').splitlines()[1].split()[:3])}")
+
+
+def test_a_clone_whose_migration_fails_leaves_nothing(saved: Shop) -> None:
+    write(saved, 2)
     saved.cluster.fail("migrate:2")
-    assert "Replica migrate failed" in saved.refused("restore", "--yes")
+    assert "Replica migrate failed" in saved.refused("up", "-p", "preview", "--clone=shop")
+    assert (saved.cluster.volumes, is_up(saved)) == ({"a": {"shop_data"}, "b": set(), "c": set()}, True)
+
+
+def test_verifications_come_at_their_times(saved: Shop) -> None:
+    write(saved, verify={"times": "*:*:0/2"})
+    saved.ok("up")
+    verified = wait("a verification", SECONDS, lambda: read_record(saved).verified, pause=0.1)
+    assert verified["backup"].error == ""
 
 
 def test_up_runs_a_migration_that_the_data_lack(saved: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
