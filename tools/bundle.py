@@ -59,6 +59,7 @@ LIBRARIES = (
     "dnspython",
     "h2",
     "jinja2",
+    "netaddr",
     "packaging",
     "requests",
     "resolvelib",

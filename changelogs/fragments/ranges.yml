@@ -4,3 +4,20 @@ security_fixes:
     ``flotilla status`` now warn of them. The bundle has 3.6.18. Other new clusters get 3.6.17, the newest release whose checksums the
     collection has. To upgrade, run ``etcd_upgrade.yml`` with ``etcd_release_version=3.6.18`` and ``etcd_release_sha256`` from that
     release's ``SHA256SUMS``.
+breaking_changes:
+  - >-
+    The controller needs the Python package ``netaddr``: run ``pip install netaddr``, and add it to your project's ``requirements.txt``.
+    If a repository's own playbook runs the roles on a machine, run ``from_git.yml`` again, which installs it there.
+minor_changes:
+  - >-
+    network - a new cluster gets free ranges if a machine has a route to 10.68.0.0/14 or 10.67.0.0/16. They are recorded in
+    ``network.json`` beside the secrets. A running cluster keeps its ranges.
+  - firewall - ``firewall_allowed`` and ``firewall_hosts`` take ranges such as ``192.0.2.7-192.0.2.19``.
+bugfixes:
+  - >-
+    network, docker - a VPN's route ``0.0.0.0/1`` no longer stops ``site.yml``, nor does a wider route such as ``10.0.0.0/8`` on a
+    running cluster. A route within the network's ranges is only warned of on a machine that has joined.
+  - >-
+    cloud_config, netboot - ``netboot_mac`` and the ``mac`` of an interface in ``cloud_config_description`` may have colons, hyphens,
+    dots or no separator.
+  - firewall, netboot, network - the refusal of a value such as ``192.0.2.7/24`` names the network that it is in.

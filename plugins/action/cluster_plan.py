@@ -111,6 +111,12 @@ def check_releases(plan: cluster.ClusterPlan, first_boot: bool) -> list[str]:
     ]
 
 
+def write_notes(plan: cluster.ClusterPlan, disk: controller.Disk) -> None:
+    """Write what later plays need to know on the controller. Raises OSError."""
+    for path, text in plan.notes.items():
+        disk.note(path, text)
+
+
 class ActionModule(ActionBase):
     """The action that DOCUMENTATION of the module describes."""
 
@@ -177,8 +183,10 @@ class ActionModule(ActionBase):
                 if disk.commit():
                     plan = cluster.plan_cluster(hosts, disk, asked["roles"], current, options, left_out)
                     problems = plan.problems
-            if asked["by_group"] and asked["refuse"] and not problems:
-                self._write_way(hosts, disk, variables["hostvars"], variables["inventory_hostname"])
+            if asked["refuse"] and not problems:
+                write_notes(plan, disk)
+                if asked["by_group"]:
+                    self._write_way(hosts, disk, variables["hostvars"], variables["inventory_hostname"])
         except (OSError, ValueError) as error:
             return {"failed": True, "msg": controller.unreadable(error)}
         if problems and asked["refuse"]:

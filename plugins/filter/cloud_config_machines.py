@@ -62,6 +62,7 @@ def cloud_config_machines(
 ) -> list[dict[str, t.Any]]:
     """Return what RETURN describes."""
     # Ansible imports all filters of a collection for the first of them: what only this one needs waits until it runs.
+    from ..plugin_utils._plan.addresses import respell_macs
     from ..plugin_utils._plan.hosts import address_of
     from ..plugin_utils._variables import type_name
 
@@ -81,10 +82,11 @@ def cloud_config_machines(
             # an empty value is an error where a document needs it, and none where it does not
             address = address_of(name, variables, "cloud_config_address")
             addresses = {"private_ipv4": address, "public_ipv4": address}
+        own = {"hostname": str(name), **({"packages": packages} if packages else {})}
         known.append(
             {
                 "name": str(name),
-                "config": {"hostname": str(name), **({"packages": packages} if packages else {}), **(config or {})},
+                "config": {**own, **respell_macs(config or {})},
                 "addresses": addresses,
                 "dest": variables.get("cloud_config_folder") or f"{directory}/{name}",
             }

@@ -32,6 +32,8 @@ USERS = "etcd-users"
 # Patterns of git. Those of secrets also match NAME.old, NAME.next and an editor's copies.
 #: Files that hold no secret, and that only this controller needs.
 LOCAL = ("/keys.json*", "/fleetctl.conf", "/.rotation")
+#: The ranges of the network: no secret, and for all controllers.
+RANGES = "network.json"
 #: The secrets in pki_directory, and those in the folder of passwords.
 KEYS, PASSWORDS = ("/*.key*",), ("/root*", "/files*", "/fleet-*")
 #: What is being written.
@@ -51,7 +53,7 @@ def _is_encrypted(path: str) -> bool:
 
 
 def _is_secret(path: str) -> bool:
-    return not path.endswith(".crt") and not _gitignore.matches(os.path.basename(path), LOCAL)
+    return not path.endswith(".crt") and not _gitignore.matches(os.path.basename(path), (*LOCAL, f"/{RANGES}"))
 
 
 def _names(folder: str) -> list[str]:
@@ -249,7 +251,7 @@ class Store:
     @contextlib.contextmanager
     def _changing(self, path: str, content: bytes = VAULT_HEADER) -> t.Iterator[None]:
         """Around a change of a file: git ignores a plain text before it is there, and sees an encrypted one after."""
-        if not _gitignore.matches(os.path.basename(path), LOCAL) and (why := self.refusal(path)):
+        if not _gitignore.matches(os.path.basename(path), (*LOCAL, f"/{RANGES}")) and (why := self.refusal(path)):
             raise ValueError(f"{path} has to be written, but {why}")
         folder, name = os.path.split(os.path.abspath(path))
         covered = not _is_secret(path) or _gitignore.matches(name, self._patterns.get(folder, ()))
@@ -287,6 +289,6 @@ class Store:
             os.unlink(path)
 
     def takes_note(self, path: str) -> bool:
-        """Return whether to write one of the ``LOCAL`` files. One that is encrypted is in git, and stays as it is."""
+        """Return whether to write ``RANGES`` or a ``LOCAL`` file. An encrypted one is in git, and stays as it is."""
         read_only = bool(self.in_awx or self.given) if self.read_only is None else self.read_only
         return is_writable(path) and not read_only and not _is_encrypted(path)

@@ -18,8 +18,8 @@ import pytest
 import yaml
 from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import document as cloud
 from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import model as models
-from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import netboot
 from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import render as renderers
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import netboot_files
 from support import debian
 from support.commands import ROOT
 
@@ -157,7 +157,7 @@ def test_networkd_files_of_ignition_coreos_and_running_hosts(tmp_path: Path, cas
 
 @pytest.mark.parametrize("case", [name for name in CASES if name != "dhcp"])
 def test_the_installer_of_netboot(tmp_path: Path, case: str) -> None:
-    machine = netboot.Machine("a", "52:54:00:00:00:01", "/dev/vda", "", "1", "", interfaces(case), {})
-    steps = "".join(f"step {step}\n" for step in netboot.network_steps(machine))
+    machine = netboot_files.Machine("a", "52:54:00:00:00:01", "/dev/vda", "", "1", "", interfaces(case), {})
+    steps = "".join(f"step {step}\n" for step in netboot_files.network_steps(machine))
     installer = (ROOT / "roles/netboot/files/installer.sh").read_text()
     boot(tmp_path, case, f'{installer}\nip() {{ busybox ip "$@"; }}\n{steps}\nunset -f ip', "busybox")

@@ -18,6 +18,7 @@ from ...module_utils._cloud import document, lint, schema
 from ...module_utils._cloud.walk import ERROR, Finding, format_findings
 from ...module_utils._host.model import TreeSpec
 from . import bundle_boot
+from .addresses import respell_macs
 from .hosts import Cluster, Controller, Host, Values, address
 from .settings import CloudConfig
 
@@ -54,6 +55,7 @@ class CloudConfigPlan:
     """Decisions about one machine.
 
     :ivar config: the description, as ``flotilla.cluster.cloud_config`` takes it
+    :ivar description: the user's own part of it, as ``flotilla.cluster.cloud_config_apply`` takes it
     :ivar secret_files: keys and certificates, as it takes them
     :ivar addresses: values of ``$private_ipv4`` and its like
     :ivar label: name of the ISO's file system
@@ -62,6 +64,7 @@ class CloudConfigPlan:
 
     problems: list[str]
     config: dict[str, t.Any]
+    description: dict[str, t.Any]
     secret_files: list[dict[str, str]]
     addresses: dict[str, str]
     label: str
@@ -328,7 +331,8 @@ def plan_cloud_config(
     if packages is None:
         packages = member["packages"] if member and settings.format == "cloud-init" else []
     own = {"hostname": host.name, **({"packages": packages} if packages else {})}
-    config = merge_hash(own, settings.description, list_merge="append")
+    description = respell_macs(settings.description)
+    config = merge_hash(own, description, list_merge="append")
     problems, files = list(problems_of(settings, host, cluster, reached)), []
     joins = _member(host, cluster, controller, member, user or "root") if member else None
     if member and joins:
@@ -350,6 +354,7 @@ def plan_cloud_config(
     return CloudConfigPlan(
         problems=problems,
         config=config,
+        description=description,
         secret_files=[file for file in files if file["content"]],
         addresses=addresses if settings.addresses is None else settings.addresses,
         label="config-2" if settings.target == "config-drive" else "cidata",

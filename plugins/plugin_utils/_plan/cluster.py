@@ -79,6 +79,7 @@ class ClusterPlan:
     :ivar outlines: what the end of site.yml needs to know, by host
     :ivar users_later: whether role fleet makes the users after the services, as no member does with its own
     :ivar creates: paths of the CAs that the controller is to create
+    :ivar notes: texts of files that are no secrets, by their paths on the controller
     """
 
     problems: list[str]
@@ -89,6 +90,7 @@ class ClusterPlan:
     outlines: dict[str, Outline]
     users_later: bool
     creates: list[str]
+    notes: dict[str, str]
 
 
 def _concerned(role: str, host: Host, cluster: Cluster, current: str, report: bool = False) -> bool:
@@ -171,7 +173,9 @@ def _parts(
         etcd=etcd.plan_etcd(host, cluster, controller, access, options) if "etcd" in roles else None,
         docker=docker.plan_docker(host, cluster, controller) if "docker" in roles else None,
         fleet=fleet.plan_fleet(host, cluster, controller, users) if "fleet" in roles else None,
-        network=network.plan_network(host, cluster, controller, by_group) if "network" in roles else None,
+        network=network.plan_network(host, cluster, controller, by_group, options.first_boot)
+        if "network" in roles
+        else None,
         firewall=firewall.plan_firewall(host, cluster, controller, options.first_boot) if "firewall" in roles else None,
     )
 
@@ -404,6 +408,7 @@ def plan_cluster(
     together = _together(parts, cluster, users)
     warnings = [text for part in parts.values() if part.pki for text in part.pki.warnings]
     warnings += [text for host in hosts if not current for text in _left(host, cluster, roles)]
+    warnings += [text for part in parts.values() if part.network for text in part.network.warnings]
     probes = ports.plan_probes(parts, cluster)
     plans = {
         host.name: _host_plan(host, parts[host.name], cluster, controller, at_rest, together, base, probes[host.name])
@@ -423,4 +428,5 @@ def plan_cluster(
         outlines={name: _outline(one, name == maker, cluster.check_mode) for name, one in plans.items()},
         users_later=users_later,
         creates=[path for part in parts.values() if part.pki for path in part.pki.creates],
+        notes={path: text for part in parts.values() if part.network for path, text in part.network.notes.items()},
     )

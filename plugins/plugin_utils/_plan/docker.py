@@ -147,7 +147,7 @@ class Machine:
             for name in self.cluster.playing
             if "networks" in self.cluster.hosts[name].facts
         }
-        yield from docker_values.network_problems(self.wanted, networks)
+        yield from docker_values.network_problems(self.wanted, networks, self.present.get("settings") or {})
         yield from docker_values.registry_problems(asked.registries)
         yield from docker_values.mirror_problems(self.wanted)
         if not re.match(r"^[0-9]+[kmg]?$", asked.log_max_size, re.IGNORECASE):

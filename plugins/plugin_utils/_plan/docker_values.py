@@ -7,9 +7,10 @@
 from __future__ import annotations
 
 import collections
-import ipaddress
 import re
 import typing as t
+
+from . import addresses
 
 Daemon = t.Mapping[str, t.Any]
 Networks = t.Mapping[str, t.Sequence[t.Mapping[str, str]]]
@@ -25,23 +26,20 @@ TLS_KEYS = ("tls", "tlsverify", "tlscacert", "tlscert", "tlskey")
 
 def _network(text: t.Any) -> t.Any:
     """The address and its network of "address/length", None for anything else."""
-    try:
-        return ipaddress.ip_interface(text) if isinstance(text, str) and "/" in text else None
-    except ValueError:
-        return None
+    return addresses.parse(text) if isinstance(text, str) and "/" in text else None
 
 
 def pool_problems(pool: t.Any) -> t.Iterator[str]:
     """The form of one address pool."""
     base = pool.get("base") if isinstance(pool, t.Mapping) else None
     network = _network(base)
-    if network is None or network.ip != network.network.network_address:
+    if network is None or network.ip != network.network:
         yield (
             f"docker_address_pools has the base {base!r}, which is not a network: give one such as 10.200.0.0/16, with"
             " no host bits set"
         )
         return
-    size, shortest, longest = str(pool.get("size")), network.network.prefixlen, network.max_prefixlen
+    size, shortest, longest = str(pool.get("size")), network.prefixlen, 32 if network.version == 4 else 128
     if not size.isdigit() or not shortest <= int(size) < longest:
         yield (
             f"docker_address_pools cuts {base} into networks of /{pool.get('size')}: give a size from"
@@ -52,12 +50,15 @@ def pool_problems(pool: t.Any) -> t.Iterator[str]:
 def bridge_problems(bip: t.Any) -> t.Iterator[str]:
     """The form of the address of the bridge."""
     network = _network(bip)
-    if network is None or network.ip == network.network.network_address or network.network.num_addresses < 4:
+    if network is None or network.ip == network.network or network.size < 4:
         yield f"docker_bridge_address is {bip!r}: give the bridge's own address and its network, such as 10.201.0.1/24"
 
 
-def network_problems(daemon: Daemon, networks: Networks) -> t.Iterator[str]:
-    """Networks of containers that hosts have already, or that are there twice."""
+def network_problems(daemon: Daemon, networks: Networks, present: Daemon) -> t.Iterator[str]:
+    """Networks of containers that hosts have already, or that are there twice.
+
+    :arg present: the settings that the engine has now
+    """
     pools = daemon.get("default-address-pools") or []
     bip = daemon.get("bip")
     if not pools and not bip:
@@ -69,21 +70,24 @@ def network_problems(daemon: Daemon, networks: Networks) -> t.Iterator[str]:
         return
     wanted = [("docker_address_pools has", pool["base"]) for pool in pools]
     wanted += [("docker_bridge_address is", bip)] if bip else []
+    had = [present.get("bip"), *(pool.get("base") for pool in present.get("default-address-pools") or ())]
     for number, (name, text) in enumerate(wanted):
         for _other_name, other in wanted[:number]:
-            if _network(text).network.overlaps(_network(other).network):
+            if addresses.overlap(_network(text), _network(other)):
                 yield f"{name} {text}, which overlaps {other}, which also supplies container addresses: keep one"
-        yield from _taken(name, text, networks)
+        yield from _taken(name, text, networks, text in had)
 
 
-def _taken(name: str, text: str, networks: Networks) -> t.Iterator[str]:
-    """Networks of hosts that one of containers overlaps, a sentence for each."""
-    wanted = _network(text).network
+def _taken(name: str, text: str, networks: Networks, is_in_use: bool) -> t.Iterator[str]:
+    """Networks of hosts that one of containers overlaps, a sentence for each. One in use stays under a wider route."""
+    wanted = _network(text)
     places_of: dict[str, list[str]] = collections.defaultdict(list)
     for host, entries in networks.items():
         for entry in entries:
             known = _network(entry["network"])
-            if known is not None and not OF_DOCKER.match(entry["interface"]) and wanted.overlaps(known.network):
+            if known is None or addresses.is_default(known) or OF_DOCKER.match(entry["interface"]):
+                continue
+            if addresses.overlap(wanted, known) and not (is_in_use and addresses.is_wider(known, wanted)):
                 places_of[entry["network"]].append(f"{entry['interface']} of {host}")
     for network, places in places_of.items():
         yield (

@@ -14,6 +14,7 @@ import typing as t
 
 from ...module_utils._common.network import INTERFACES, MESH
 from ...module_utils._common.reserved_ports import REPLICA_PORTS
+from .addresses import expand, explain, merge
 from .docker_values import OF_DOCKER
 from .hosts import Cluster, Controller, Host, address
 from .removal import removed
@@ -32,8 +33,6 @@ _ADMIT = (
     f' nft "$2" && printf "%s\\n" "$1" "$2" | tee -a {RULES}'
 )
 
-Network = ipaddress.IPv4Network | ipaddress.IPv6Network
-
 
 @dataclasses.dataclass(frozen=True)
 class FirewallPlan:
@@ -51,14 +50,6 @@ class FirewallPlan:
     admit: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
 
 
-def network(text: str) -> Network | None:
-    """An address or a network, None for what is neither."""
-    try:
-        return ipaddress.ip_network(text)
-    except ValueError:
-        return None
-
-
 def _program(host: Host) -> str:
     return f"{host.layout.library}/firewall"
 
@@ -70,13 +61,8 @@ def taken_away(host: Host) -> dict[str, t.Any]:
 
 def _address_sets(name: str, texts: t.Iterable[str]) -> dict[str, tuple[str, list[str]]]:
     """Type and elements of the sets NAME4 and NAME6. Networks are merged, because nft refuses those that overlap."""
-    networks = [network(text) for text in texts]
-    fours = ipaddress.collapse_addresses(one for one in networks if isinstance(one, ipaddress.IPv4Network))
-    sixes = ipaddress.collapse_addresses(one for one in networks if isinstance(one, ipaddress.IPv6Network))
-    return {
-        f"{name}4": ("ipv4_addr", [str(one).removesuffix("/32") for one in fours]),
-        f"{name}6": ("ipv6_addr", [str(one).removesuffix("/128") for one in sixes]),
-    }
+    given = list(texts)
+    return {f"{name}{version}": (f"ipv{version}_addr", merge(given, version)) for version in (4, 6)}
 
 
 def _record(name: str, addresses: t.Sequence[str]) -> str:
@@ -203,8 +189,11 @@ def _problems(settings: Firewall, hosts: t.Mapping[str, t.Sequence[str]]) -> t.I
         )
     for name, texts in (("firewall_hosts", settings.hosts or ()), ("firewall_allowed", settings.allowed)):
         for text in texts:
-            if network(text) is None:
-                yield f'{name} has "{text}": give addresses and networks such as 192.0.2.7 or 192.0.2.0/24'
+            if not expand(text):
+                yield (
+                    f'{name} has "{text}"{explain(text)}: give addresses and networks such as 192.0.2.7 or'
+                    " 192.0.2.0/24, or ranges such as 192.0.2.7-192.0.2.19"
+                )
     if settings.ports is not None and not (settings.ports and all(0 < port < 65536 for port in settings.ports)):
         yield f"firewall_ports is {json.dumps(settings.ports)}: give TCP ports, each from 1 to 65535"
     if (span := settings.container_ports) and not _is_span(span):

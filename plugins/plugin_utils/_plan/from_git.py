@@ -33,7 +33,7 @@ ANSIBLE_REQUIREMENT = (
 PACKAGES = ("git", "openssh-client")
 ANSIBLE_PACKAGES = (
     *("python3-venv", "python3-jinja2", "python3-packaging", "python3-resolvelib", "python3-yaml"),
-    *("python3-cryptography", "python3-requests"),
+    *("python3-cryptography", "python3-netaddr", "python3-requests"),
 )
 #: What can be deployed: the playbook for each, "" for one of the repository.
 PLAYBOOKS = {"compose": "flotilla.cluster.compose", "quadlets": "flotilla.cluster.quadlets", "playbook": ""}

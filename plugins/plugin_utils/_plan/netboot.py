@@ -10,7 +10,7 @@ import dataclasses
 import os
 import typing as t
 
-from ...module_utils._cloud import netboot
+from . import netboot_files
 from .hosts import Cluster, Controller, Host, address
 from .settings import Netboot
 
@@ -36,14 +36,16 @@ class NetbootPlan:
     told: str
 
 
-def machines_of(settings: Netboot, cluster: Cluster, controller: Controller) -> tuple[list[netboot.Machine], list[str]]:
+def machines_of(
+    settings: Netboot, cluster: Cluster, controller: Controller
+) -> tuple[list[netboot_files.Machine], list[str]]:
     """The machines that boot from the network, and what is wrong with them by themselves."""
     machines, problems = [], []
     for name in settings.machines:
         one = cluster.hosts[name]
         folder = f"{settings.documents}/{name}"
-        documents = {document: controller.text(f"{folder}/{document}") for document in netboot.DOCUMENTS}
-        machine, wrong = netboot.read_machine(name, one.values, address(one, "cloud_config_address"), documents)
+        documents = {document: controller.text(f"{folder}/{document}") for document in netboot_files.DOCUMENTS}
+        machine, wrong = netboot_files.read_machine(name, one.values, address(one, "cloud_config_address"), documents)
         machines.append(machine)
         problems += wrong
     return machines, problems
@@ -51,14 +53,14 @@ def machines_of(settings: Netboot, cluster: Cluster, controller: Controller) -> 
 
 def _server(
     settings: Netboot, host: Host, cluster: Cluster, secret: str, installer: str, present: t.Sequence[str]
-) -> netboot.Server:
+) -> netboot_files.Server:
     """What all machines have in common."""
     own = address(host, "netboot_address")
     groups = [*cluster.group(host.values["fleet_group"]), *cluster.group(host.values["etcd_group"])]
     others = {
         address(cluster.hosts[name], "cloud_config_address"): name for name in groups if name not in settings.machines
     }
-    return netboot.Server(
+    return netboot_files.Server(
         url=f"http://{own}:{settings.http_port}",
         directory=settings.directory,
         secret=secret,
@@ -101,18 +103,18 @@ def _told(settings: Netboot, state: t.Mapping[str, t.Sequence[str]]) -> str:
 
 
 def _http(
-    settings: Netboot, server: netboot.Server, made: netboot.BootFilesPlan, files: list[dict[str, t.Any]]
+    settings: Netboot, server: netboot_files.Server, made: netboot_files.BootFilesPlan, files: list[dict[str, t.Any]]
 ) -> dict[str, t.Any]:
-    group = {"group": netboot.GROUP, "mode": "0750"}
+    group = {"group": netboot_files.GROUP, "mode": "0750"}
     # What machines tell. nginx makes files there and removes none.
     told = [
-        {"path": f"{settings.directory}/state/{name}", "owner": netboot.GROUP, **group}
+        {"path": f"{settings.directory}/state/{name}", "owner": netboot_files.GROUP, **group}
         for name in ("installed", "failed")
     ]
     return {
         "name": HTTP,
-        "groups": [{"name": netboot.GROUP}],
-        "users": [{"name": netboot.GROUP, "group": netboot.GROUP}],
+        "groups": [{"name": netboot_files.GROUP}],
+        "users": [{"name": netboot_files.GROUP, "group": netboot_files.GROUP}],
         "directories": [*made.directories, {"path": f"{settings.directory}/state", **group}, *told],
         "files": [*files, *made.files],
         "absent": made.absent,
@@ -143,10 +145,10 @@ def plan_netboot(host: Host, cluster: Cluster, controller: Controller, present: 
     settings = Netboot.of(host.values)
     # Names of folders are made of it, so that nobody can guess them.
     secret = controller.password(*os.path.split(settings.secret_file))
-    packed = netboot.packed_installer(controller.render("netboot", "installer.sh", {}))
+    packed = netboot_files.packed_installer(controller.render("netboot", "installer.sh", {}))
     server = _server(settings, host, cluster, secret, packed["path"], present)
     machines, problems = machines_of(settings, cluster, controller)
-    made = netboot.plan_boot_files(machines, server, problems)
+    made = netboot_files.plan_boot_files(machines, server, problems)
     interface = next((name for name, own in host.facts.get("interfaces", {}).items() if server.address in own), "")
     problems = [*made.problems, *_asset_problems(made.assets, controller)]
     if not interface:
@@ -175,7 +177,7 @@ def plan_netboot(host: Host, cluster: Cluster, controller: Controller, present: 
         {
             "path": f"{served}/{packed['path']}",
             "content_b64": packed["content_b64"],
-            "group": netboot.GROUP,
+            "group": netboot_files.GROUP,
             "mode": "0640",
             "restart": False,
         },

@@ -9,13 +9,11 @@ import dataclasses
 import hashlib
 import json
 import typing as t
-from ipaddress import IPv4Network, ip_network
 
 from ...module_utils._common import codec
 from ...module_utils._common.network import (
     CONTROL_SOCKET,
     ETCD_GATEWAY_PORT,
-    INTERFACES,
     KEY_DIRECTORY,
     MESH,
     RESOLVER_PORT,
@@ -25,7 +23,8 @@ from ...module_utils._common.network import (
 from ...module_utils._common.reserved_ports import NETWORK_PROBE
 from ...module_utils._common.unit.records import UNLIMITED_LINES
 from . import fleet, programs
-from .hosts import Cluster, Controller, Host, address, is_address
+from .hosts import Cluster, Controller, Host, is_address
+from .ranges import FIXED, own_address, plan_ranges
 from .settings import Network
 
 PACKAGES = (
@@ -39,8 +38,6 @@ HELPERS = ("flotilla-tunnel.service", "flotilla-proxy.service")
 GATEWAY = ("flotilla-etcd-gateway.socket", "flotilla-etcd-gateway.service")
 #: The module of each program.
 _PROGRAMS = {"supervisor": "flotilla.supervisor.daemon", "etcd-gateway": "flotilla.fleetd.etcd_gateway.main"}
-#: Settings that addresses in use depend on.
-FIXED = ("container_range", "subnet_size", "service_range")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -48,11 +45,14 @@ class NetworkPlan:
     """Decisions about one machine.
 
     :ivar services: as ``flotilla.cluster.host_service`` takes them; [] if it gets no network
+    :ivar notes: files for the controller, by path
     """
 
     problems: list[str]
     packages: list[str] = dataclasses.field(default_factory=list)
     services: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
+    warnings: list[str] = dataclasses.field(default_factory=list)
+    notes: dict[str, str] = dataclasses.field(default_factory=dict)
 
 
 def has_network(host: Host) -> bool:
@@ -60,85 +60,18 @@ def has_network(host: Host) -> bool:
     return bool(host.path("network_role")["kind"] != "absent")
 
 
-def own_address(host: Host) -> str:
-    """Return the address at which other machines reach a machine's tunnels."""
-    return address(host, "network_address" if host.values.get("network_address") else "fleet_public_ip")
-
-
 def _is_wanted(settings: Network, host: Host) -> bool:
     """Whether site.yml gives a machine the network."""
     return not host.values["docker_rootless_user"] if settings.enabled is None else settings.enabled
 
 
-def _range(text: str) -> IPv4Network | None:
-    try:
-        return IPv4Network(text)
-    except ValueError:
-        return None
-
-
-def _taken(host: Host) -> t.Iterator[tuple[str, str]]:
-    """Yield each network that a machine has or will have, with words for it."""
-    for route in host.facts.get("networks", ()):
-        if route["interface"] not in INTERFACES:
-            yield route["network"], f"the route to {route['network']} on {route['interface']}"
-    for interface, addresses in host.facts.get("interfaces", {}).items():
-        yield from ((one, f"the address {one} of {interface}") for one in addresses if interface not in INTERFACES)
-    for pool in host.values["docker_address_pools"]:
-        yield str(pool.get("base")), "docker_address_pools"
-    yield host.values["docker_bridge_address"], "docker_bridge_address"
-
-
-def _overlaps(wanted: IPv4Network, text: str) -> bool:
-    try:
-        return wanted.overlaps(t.cast("IPv4Network", ip_network(text, strict=False)))
-    except ValueError:  # the role that owns the value says so
-        return False
-
-
-def _range_problems(settings: Network, host: Host, machines: t.Sequence[Host]) -> t.Iterator[str]:
-    containers, services = _range(settings.container_range), _range(settings.service_range)
-    if containers is None:
-        yield f'network_container_range is "{settings.container_range}": give an IPv4 network such as 10.68.0.0/14'
-    if services is None or services.prefixlen != 16:
-        yield f'network_service_range is "{settings.service_range}": give an IPv4 network of /16, such as 10.67.0.0/16'
-    if containers is None or services is None:
-        return
-    if containers.overlaps(services):
-        yield f"network_container_range {containers} overlaps network_service_range {services}: choose another for one"
-    least, most = max(containers.prefixlen, 16), min(containers.prefixlen + 16, 28)
-    if not least <= settings.subnet_size <= most:
-        yield f"network_subnet_size is {settings.subnet_size}: give {least} to {most} for the range {containers}"
-    elif (room := 2 ** (settings.subnet_size - containers.prefixlen)) < len(machines):
-        yield (
-            f"network_container_range {containers} has room for {room} machines, not {len(machines)}: give a larger one"
-        )
-    taken = [*_taken(host), *((own_address(one), f"the address of {one.name}") for one in machines)]
-    for name, wanted in (("network_container_range", containers), ("network_service_range", services)):
-        if what := next((words for text, words in taken if _overlaps(wanted, text)), ""):
-            yield f"{name} {wanted} overlaps {what}: set it to a range that no machine uses"
-
-
-def _present(host: Host) -> NetworkSettings | None:
-    try:
-        return codec.decode(NetworkSettings, json.loads(host.path("network_role")["text"]))
-    except ValueError:  # there is none, or a damaged one that is written anew
-        return None
-
-
 def _cluster_problems(settings: Network, host: Host, machines: t.Sequence[Host]) -> t.Iterator[str]:
-    """What a machine asks for that does not fit what it has, or what the others ask for."""
+    """What a machine asks for that does not fit what the others ask for."""
     inspected = [one for one in machines if one.facts]
-    present = next(filter(None, map(_present, (host, *inspected))), None)
-    for name in FIXED:
-        if present and str(getattr(present, name)) != str(getattr(settings, name)):
-            had = getattr(present, name)
-            yield (
-                f"network_{name} is {getattr(settings, name)}, but the cluster's addresses are made of {had}: set it"
-                " back"
-            )
     for name in (*FIXED, "encryption", *(() if settings.encryption else ("port",))):
-        if other := next((one for one in inspected if one.values[f"network_{name}"] != getattr(settings, name)), None):
+        if other := next(
+            (one for one in inspected if one.values[f"network_{name}"] != host.values[f"network_{name}"]), None
+        ):
             yield f"network_{name} differs from that of {other.name}: set it once, for all machines"
     closed = [one.name for one in inspected if not one.values["network_incoming"] and one.name != host.name]
     if not settings.incoming and closed:
@@ -191,8 +124,8 @@ def installed(host: Host) -> dict[str, t.Any]:
 def _service(settings: Network, host: Host, controller: Controller) -> dict[str, t.Any]:
     private = tuple(sorted({host.values[name] for name in ("etcd_client_port", "etcd_peer_port", "pki_renewal_port")}))
     own = NetworkSettings(
-        settings.container_range,
-        settings.service_range,
+        str(settings.container_range),
+        str(settings.service_range),
         settings.subnet_size,
         own_address(host),
         settings.port,
@@ -249,19 +182,25 @@ def _without(host: Host) -> NetworkPlan:
     return NetworkPlan([])
 
 
-def plan_network(host: Host, cluster: Cluster, controller: Controller, by_group: bool) -> NetworkPlan:
+def plan_network(
+    host: Host, cluster: Cluster, controller: Controller, by_group: bool, first_boot: bool = False
+) -> NetworkPlan:
     """Decide about one machine.
 
     :arg by_group: whether the play goes by groups and so by ``network_enabled``, as site.yml does
+    :arg first_boot: whether the plan is for the documents of a machine that does not exist yet
     """
     settings, names = Network.of(host.values), cluster.group(host.values["fleet_group"]) or cluster.playing
     machines = [cluster.hosts[name] for name in names if name in cluster.hosts]
     if by_group and not _is_wanted(settings, host):
         return _without(host)
-    if of_ranges := list(_range_problems(settings, host, machines)):
-        return NetworkPlan(of_ranges)
+    ranges = plan_ranges(host, machines, controller, first_boot)
+    if ranges.problems:
+        return NetworkPlan(ranges.problems)
     return NetworkPlan(
         problems=[*_host_problems(settings, host), *_cluster_problems(settings, host, machines)],
         packages=list(PACKAGES),
-        services=[_service(settings, host, controller)],
+        services=[_service(ranges.settings, host, controller)],
+        warnings=ranges.warnings,
+        notes=ranges.notes,
     )

@@ -13,6 +13,7 @@ import typing as t
 from ...module_utils._common.reserved_ports import NETWORK_PROBE
 from . import firewall, network
 from .hosts import Cluster, Controller, Host, Values, address, is_translated, listen_address
+from .ranges import own_address
 from .tags import Roles
 
 _UFW_ENABLED = re.compile(r"^ENABLED=[\"']?yes", re.MULTILINE | re.IGNORECASE)
@@ -94,7 +95,7 @@ def _find_links(source: Host, parts: t.Mapping[str, Roles], cluster: Cluster, sh
             is_free = not network.has_network(target)
             # a port that is not tried matters only for the advice about those that are
             if is_free or ports:
-                links.append(Link(name, "udp", network.own_address(target), target.values["network_port"], is_free))
+                links.append(Link(name, "udp", own_address(target), target.values["network_port"], is_free))
     return links
 
 
@@ -179,7 +180,7 @@ def _advise(target: Host, openings: Openings) -> list[str]:
 
 def _find_seen_address(source: Host, link: Link, local: str) -> str:
     """Return the address from which a host's packets arrive, given the one from which they leave."""
-    outer = network.own_address(source) if link.protocol == "udp" else address(source, "etcd_address")
+    outer = own_address(source) if link.protocol == "udp" else address(source, "etcd_address")
     return outer if not local or is_translated(source, outer) else local
 
 

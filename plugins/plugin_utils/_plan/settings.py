@@ -154,9 +154,9 @@ class Network(Settings):
     ROLE = "network"
 
     enabled: bool | None
-    container_range: str
+    container_range: str | None
     subnet_size: int
-    service_range: str
+    service_range: str | None
     port: int
     incoming: bool
     encryption: bool

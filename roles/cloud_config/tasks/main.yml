@@ -32,7 +32,7 @@
 
 - name: Apply the description to the running host
   flotilla.cluster.cloud_config_apply:
-    config: "{{ cloud_config_description }}"
+    config: "{{ __cloud_config_plan.description }}"
     addresses: "{{ __cloud_config_plan.addresses }}"
     persistent: "{{ cloud_config_persistent }}"
   when: cloud_config_media == 'live'

@@ -2,7 +2,7 @@
 # Whether the rules are installed, or else removed.
 firewall_enabled: true
 
-# Addresses and networks, besides the cluster's hosts, that may reach the ports.
+# Addresses, networks and ranges such as 192.0.2.7-192.0.2.19 that may reach the ports, besides the cluster's hosts.
 firewall_allowed: []
 
 # Whether the address that Ansible's ssh connection comes from may reach firewall_ports, too.

@@ -11,7 +11,8 @@ argument_specs:
         type: bool
         default: true
       firewall_allowed:
-        description: Addresses and networks, besides the cluster's hosts, that may reach the ports.
+        description: >-
+          Addresses, networks and ranges such as 192.0.2.7-192.0.2.19 that may reach the ports, besides the cluster's hosts.
         type: list
         elements: str
         default: []

@@ -9,8 +9,8 @@ argument_specs:
       - flotilla.cluster contributors
     options:
       netboot_mac:
-        description: MAC address from which a machine boots. Set it for each machine; the server needs none. Without it,
-          that of the first of its C(networks) that has one.
+        description: MAC address from which a machine boots, with colons, hyphens, dots or no separator. Set it for each
+          machine; the server needs none. Without it, that of the first of its C(networks) that has one.
         type: str
       netboot_disk:
         description: Whole disk that a machine installs to. Set it for each machine.

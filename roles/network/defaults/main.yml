@@ -3,15 +3,17 @@
 # rootless.
 network_enabled:
 
-# IPv4 range of containers' addresses. It must overlap no route of any machine, and cannot be changed later.
-network_container_range: 10.68.0.0/14
+# IPv4 range of containers' addresses. It cannot be changed later. The default is the range that the cluster has; a new one
+# gets 10.68.0.0/14, or another private /14 if a machine has a route there.
+network_container_range:
 
 # Prefix length of each machine's part of that range. With the defaults there may be 1024 machines with 253 containers each. It
 # cannot be changed later.
 network_subnet_size: 24
 
-# IPv4 range of services' addresses, a /16. It must overlap no route of any machine, and cannot be changed later.
-network_service_range: 10.67.0.0/16
+# IPv4 range of services' addresses, a /16. It cannot be changed later. The default is the range that the cluster has; a new
+# one gets 10.67.0.0/16, or another private /16 if a machine has a route there.
+network_service_range:
 
 # IP address at which other machines reach this one; behind 1:1 NAT, the outer one. The default is that of fleet_public_ip.
 network_address:

@@ -14,9 +14,9 @@ argument_specs:
         type: bool
       network_container_range:
         description: >-
-          IPv4 range of containers' addresses. It must overlap no route of any machine, and cannot be changed later.
+          IPv4 range of containers' addresses. It cannot be changed later. The default is the range that the cluster has;
+          a new one gets 10.68.0.0/14, or another private /14 if a machine has a route there.
         type: str
-        default: 10.68.0.0/14
       network_subnet_size:
         description: >-
           Prefix length of each machine's part of that range. With the defaults there may be 1024 machines with 253
@@ -25,9 +25,9 @@ argument_specs:
         default: 24
       network_service_range:
         description: >-
-          IPv4 range of services' addresses, a /16. It must overlap no route of any machine, and cannot be changed later.
+          IPv4 range of services' addresses, a /16. It cannot be changed later. The default is the range that the cluster
+          has; a new one gets 10.67.0.0/16, or another private /16 if a machine has a route there.
         type: str
-        default: 10.67.0.0/16
       network_address:
         description: >-
           IP address at which other machines reach this one; behind 1:1 NAT, the outer one. The default is that of

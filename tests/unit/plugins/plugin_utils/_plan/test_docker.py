@@ -28,7 +28,7 @@ NETWORKS = {
 def said(*, pools: t.Sequence[t.Mapping[str, t.Any]] = (), **more: t.Any) -> list[str]:
     """Sentences about pools and other keys of daemon.json, with hosts of two networks."""
     daemon = {**({"default-address-pools": list(pools)} if pools else {}), **more}
-    return list(docker_values.network_problems(daemon, NETWORKS))
+    return list(docker_values.network_problems(daemon, NETWORKS, {}))
 
 
 def test_defaults_have_no_problem():
@@ -51,6 +51,21 @@ def test_networks_that_no_host_uses_are_fine():
 def test_a_pool_that_overlaps_a_network_of_a_host(base, hosts):
     (sentence,) = said(pools=[{"base": base, "size": 28 if "." in base else 64}])
     assert sentence.startswith(f"docker_address_pools has {base}, which overlaps {hosts}: ")
+
+
+@pytest.mark.parametrize(
+    ("route", "is_in_use", "is_refused"),
+    [
+        ("0.0.0.0/1", False, False),
+        ("10.0.0.0/8", False, True),
+        ("10.0.0.0/8", True, False),
+        ("10.9.1.0/24", True, True),
+    ],
+)
+def test_a_pool_in_use_stays_under_a_wider_route(route, is_in_use, is_refused):
+    daemon = {"default-address-pools": [{"base": "10.9.0.0/16", "size": 24}]}
+    networks = {"core-01": [{"interface": "tun0", "network": route}]}
+    assert bool(list(docker_values.network_problems(daemon, networks, daemon if is_in_use else {}))) == is_refused
 
 
 def test_the_bridge_is_no_network_of_a_host_and_of_no_pool():

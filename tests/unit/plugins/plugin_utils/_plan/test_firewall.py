@@ -127,7 +127,8 @@ def test_a_first_boot_gets_the_rules_of_a_cluster_without_users_which_machines_c
 @pytest.mark.parametrize("address", ["", "192.0.2.300", "192.0.2.1/24", "host", "192.0.2.1; drop", "0.0.0.0/33"])
 def test_what_is_no_address(address):
     (problem,) = planned(allowed=[address]).problems
-    assert problem == f'firewall_allowed has "{address}": give addresses and networks such as 192.0.2.7 or 192.0.2.0/24'
+    assert problem.startswith(f'firewall_allowed has "{address}"')
+    assert problem.endswith("networks such as 192.0.2.7 or 192.0.2.0/24, or ranges such as 192.0.2.7-192.0.2.19")
 
 
 @pytest.mark.parametrize("ports", [[], [0], [65536], [2379, -1]])

@@ -74,45 +74,17 @@ def test_it_cannot_be_switched_off_again():
     assert problem.startswith("network_enabled is false, but")
 
 
-def route(text: str, interface: str = "eth1") -> dict[str, t.Any]:
-    return {"networks": [{"network": text, "interface": interface}]}
-
-
 @pytest.mark.parametrize(
-    ("seen", "variables", "words"),
+    ("variables", "words"),
     [
-        (route("10.70.0.0/24"), {}, "network_container_range 10.68.0.0/14 overlaps the route to 10.70.0.0/24 on eth1"),
-        (route("10.66.0.0/15"), {}, "network_service_range 10.67.0.0/16 overlaps the route"),
-        ({"interfaces": {"tun0": ["fe80::1", "10.67.3.1"]}}, {}, "overlaps the address 10.67.3.1 of tun0"),
-        ({}, {"docker_bridge_address": "10.69.0.1/24"}, "overlaps docker_bridge_address"),
-        ({}, {"docker_address_pools": [{"base": "10.71.0.0/16", "size": 24}]}, "overlaps docker_address_pools"),
-        ({}, {"network_container_range": "192.0.0.0/16"}, "overlaps the address of core-01"),
-        ({}, {"network_service_range": "10.68.0.0/16"}, "overlaps network_service_range"),
-        ({}, {"network_service_range": "10.67.0.0/17"}, "give an IPv4 network of /16"),
-        ({}, {"network_container_range": "fd00::/48"}, "give an IPv4 network such as"),
-        ({}, {"network_container_range": "10.68.0.0/23"}, "has room for 2 machines, not 3"),
-        ({}, {"network_subnet_size": 29}, "give 16 to 28"),
-        ({}, {"network_address": "core.example"}, "give the IP address"),
-        ({}, {"network_port": 0}, "give a UDP port"),
-        ({}, {"network_enabled": True, "docker_rootless_user": "core"}, "such containers cannot join"),
-        (JOINED, {"network_container_range": "10.72.0.0/14"}, "are made of 10.68.0.0/14: set it back"),
-        (JOINED, {"network_service_range": "10.66.0.0/16"}, "are made of 10.67.0.0/16: set it back"),
-        (JOINED, {"network_subnet_size": 25}, "are made of 24: set it back"),
+        ({"network_address": "core.example"}, "give the IP address"),
+        ({"network_port": 0}, "give a UDP port"),
+        ({"network_enabled": True, "docker_rootless_user": "core"}, "such containers cannot join"),
     ],
 )
-def test_what_is_refused(seen, variables, words):
-    (problem,) = planned(three(seen, **variables)).problems
+def test_what_is_refused(variables, words):
+    (problem,) = planned(three(**variables)).problems
     assert words in problem
-
-
-def test_its_own_routes_and_addresses_are_no_overlap():
-    own = {**JOINED, **route("10.68.0.0/14", "flotilla-mesh"), "interfaces": {"flotilla0": ["10.68.0.1"]}}
-    assert planned(three(own)).problems == []
-
-
-def test_a_new_machine_has_to_take_the_ranges_of_the_cluster():
-    hosts = cluster(host(1, network_subnet_size=25), host(2, JOINED, network_subnet_size=25))
-    assert "are made of 24" in planned(hosts).problems[0]
 
 
 def test_machines_have_to_agree():

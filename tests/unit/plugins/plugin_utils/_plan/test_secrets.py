@@ -138,7 +138,7 @@ def test_no_damaged_file_of_the_controller_passes_the_preflight(world, tmp_path,
 
 
 def test_secrets_are_invented_only_where_the_preflight_guards_them():
-    """netboot has its own check, in module_utils/_cloud/netboot.py; those of fleet.py are the files above."""
+    """netboot has its own check, in netboot_files.py; those of fleet.py are the files above."""
     root = Path(_variables.FOLDER).resolve().parent
     sources = [*root.glob("plugins/**/*.py"), *root.glob("roles/*/[dtv]*/*"), *root.glob("playbooks/**/*.yml")]
     invents = re.compile(r"\.password\(|\.new_secret\(\)|lookup\([^)]*password'|random_string")

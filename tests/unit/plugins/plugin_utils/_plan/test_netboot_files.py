@@ -14,7 +14,7 @@ import random
 import time
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import netboot
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import netboot_files
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import address_of
 from hypothesis import given
 from hypothesis import strategies as st
@@ -62,12 +62,12 @@ def planned(machines, documents=None, **server):
     """What the server has for machines with these variables; all have the same documents."""
     documents = {"user-data": "#cloud-config\n"} if documents is None else documents
     read = [
-        netboot.read_machine(name, variables, address_of(name, variables, "cloud_config_address"), documents)
+        netboot_files.read_machine(name, variables, address_of(name, variables, "cloud_config_address"), documents)
         for name, variables in machines.items()
     ]
     wrong = [problem for _machine, problems in read for problem in problems]
-    return netboot.plan_boot_files(
-        [machine for machine, _problems in read], netboot.Server(**{**SERVER, **server}), wrong
+    return netboot_files.plan_boot_files(
+        [machine for machine, _problems in read], netboot_files.Server(**{**SERVER, **server}), wrong
     )._asdict()
 
 
@@ -317,7 +317,7 @@ def read_archive(data):
 
 
 def test_the_installer_is_an_archive_that_an_initramfs_takes():
-    packed = netboot.packed_installer("#!/bin/sh\necho hello\n")
+    packed = netboot_files.packed_installer("#!/bin/sh\necho hello\n")
     data = base64.b64decode(packed["content_b64"])
     assert packed["path"] == f"assets/{hashlib.sha256(data).hexdigest()}/installer.cpio.gz"
     # packed: the kernel finds it behind an initramfs of any length, which with UEFI nobody fills up
@@ -329,7 +329,7 @@ def test_the_installer_is_an_archive_that_an_initramfs_takes():
 
 @given(st.dictionaries(st.from_regex(r"[a-z]{1,9}(/[a-z]{1,9})?", fullmatch=True), st.binary(max_size=99), max_size=4))
 def test_archives_hold_what_was_put_in(files):
-    found = read_archive(netboot.archive(files))
+    found = read_archive(netboot_files.archive(files))
     assert {name: found[name][1] for name in files if found[name][0] != 0o040755} == {
         name: content for name, content in files.items() if found[name][0] != 0o040755
     }

@@ -14,15 +14,18 @@ import base64
 import gzip
 import hashlib
 import hmac
-import ipaddress
 import os
 import re
 import typing as t
 
-from . import lint
-from . import model as models
-from .networks import network_problems
-from .walk import shown
+from ...module_utils._cloud import lint
+from ...module_utils._cloud import model as models
+from ...module_utils._cloud.networks import network_problems
+from ...module_utils._cloud.walk import shown
+from .addresses import explain, parse_mac, parse_network, respell_macs
+
+if t.TYPE_CHECKING:
+    from netaddr import IPNetwork
 
 #: Where the installer looks for what it does. An initramfs of initramfs-tools runs it for ``boot=flotilla``.
 INSTALLER_PATH = "scripts/flotilla"
@@ -34,7 +37,6 @@ GROUP = "flotilla-netboot"
 ASSETS = ("kernel", "initrd", "image")
 DOCUMENTS = ("user-data", "meta-data", "network-config", "config.ign")
 
-_MAC = re.compile(r"[0-9a-f]{2}([:-][0-9a-f]{2}){5}", re.IGNORECASE)
 _WORD = re.compile(r"[A-Za-z0-9_./:@+-]+")
 _DEVICE = re.compile(r"[A-Za-z0-9_.-]{1,15}")
 
@@ -104,11 +106,6 @@ class BootFilesPlan(t.NamedTuple):
     network: dict[str, str]
 
 
-def as_mac(text: str) -> str:
-    """A MAC address in lower case and with colons, "" for what is none."""
-    return text.lower().replace("-", ":") if _MAC.fullmatch(text) else ""
-
-
 # --- from the inventory -------------------------------------------------------------------------------------------
 
 
@@ -143,7 +140,7 @@ def _read_networks(name: str, variables: Variables, address: str) -> tuple[tuple
             return (), [f"{key} of {name} is {shown(given[key])}: give a dictionary"]
     addresses = {"private_ipv4": address, "public_ipv4": address, **given["cloud_config_addresses"]}
     addresses = {str(key): str(value) for key, value in addresses.items() if value}
-    networks = given["cloud_config_description"].get("networks")
+    networks = respell_macs(given["cloud_config_description"]).get("networks")
     checked = lint.check_data({"networks": networks} if networks else {}, addresses=addresses)
     problems = checked.errors
     if not problems:
@@ -155,10 +152,10 @@ def _read_networks(name: str, variables: Variables, address: str) -> tuple[tuple
 
 
 def _machine_problems(one: Machine) -> t.Iterator[str]:
-    if not as_mac(one.mac):
+    if not parse_mac(one.mac):
         yield (
-            f"netboot_mac of {one.name} is {one.mac!r}: give six pairs of hexadecimal digits with colons, such as"
-            " '52:54:00:12:34:56', in quotes, because YAML reads some MAC addresses as numbers"
+            f"netboot_mac of {one.name} is {one.mac!r}: give six pairs of hexadecimal digits, such as"
+            " '52:54:00:12:34:56' or '5254.0012.3456', in quotes, because YAML reads some MAC addresses as numbers"
         )
     if not one.disk.startswith("/dev/") or not _WORD.fullmatch(one.disk):
         yield (
@@ -193,12 +190,12 @@ def lease_address(machine: Machine) -> str:
     """
     if not machine.networks:
         return machine.address if models.ip_version(machine.address) == 4 else ""
-    own = next((one for one in machine.networks if as_mac(one.mac) == as_mac(machine.mac)), None)
+    own = next((one for one in machine.networks if parse_mac(one.mac) == parse_mac(machine.mac)), None)
     if own is not None and own.bond:
         own = next((one for one in machine.networks if one.bond_mode and one.name == own.bond), own)
     if own is not None and own.dhcp:
         return machine.address if models.ip_version(machine.address) == 4 else ""
-    addresses = [str(ipaddress.ip_interface(one).ip) for one in (own.addresses if own else ())]
+    addresses = [one.partition("/")[0] for one in (own.addresses if own else ())]
     return next((one for one in addresses if models.ip_version(one) == 4), "")
 
 
@@ -210,21 +207,25 @@ def asset(url: str, sha256: str) -> str:
 # --- what all machines are together -------------------------------------------------------------------------------
 
 
+def _subnet(server: Server) -> IPNetwork:
+    """Return the subnet of a server in which `_subnet_problems` finds nothing wrong."""
+    return t.cast("IPNetwork", parse_network(server.subnet))
+
+
 def _subnet_problems(server: Server) -> t.Iterator[str]:
-    try:
-        subnet = ipaddress.IPv4Network(server.subnet)
-    except ValueError:
+    subnet = parse_network(server.subnet, 4)
+    if subnet is None:
         yield (
-            f"netboot_subnet is {server.subnet!r}: give the IPv4 network that machines boot in with its prefix length,"
-            " such as 192.0.2.0/24"
+            f"netboot_subnet is {server.subnet!r}{explain(server.subnet)}: give the IPv4 network that machines boot in"
+            " with its prefix length, such as 192.0.2.0/24"
         )
         return
-    if models.ip_version(server.address) != 4 or ipaddress.IPv4Address(server.address) not in subnet:
+    if models.ip_version(server.address) != 4 or server.address not in subnet:
         yield f"netboot_address is {server.address!r}: give the server's own address in netboot_subnet, {subnet}"
     if len(server.range) not in (0, 2):
         yield f"netboot_range has {len(server.range)} entries: give the first and the last address, or none"
     for address in server.range:
-        if models.ip_version(address) != 4 or ipaddress.IPv4Address(address) not in subnet:
+        if models.ip_version(address) != 4 or address not in subnet:
             yield f"netboot_range contains {address!r}: give addresses in netboot_subnet, {subnet}"
     if server.range and server.proxy:
         yield "netboot_range is set, but with netboot_dhcp: proxy another server assigns addresses: remove the range"
@@ -267,7 +268,7 @@ def _word_problems(server: Server) -> t.Iterator[str]:
 def _shared(machines: t.Sequence[Machine]) -> t.Iterator[str]:
     """What two machines must not have both."""
     judges: tuple[tuple[str, t.Callable[[Machine], str]], ...] = (
-        ("MAC address", lambda one: as_mac(one.mac)),
+        ("MAC address", lambda one: parse_mac(one.mac)),
         ("address", lease_address),
     )
     for what, of in judges:
@@ -279,11 +280,10 @@ def _shared(machines: t.Sequence[Machine]) -> t.Iterator[str]:
                 yield f"{', '.join(names)} have the same {what}, {value}: give each its own"
 
 
-def _place_problems(one: Machine, server: Server) -> t.Iterator[str]:
+def _place_problems(one: Machine, server: Server, subnet: IPNetwork) -> t.Iterator[str]:
     """What is wrong with a machine in this very network."""
-    subnet = ipaddress.IPv4Network(server.subnet)
     address = lease_address(one)
-    if address and ipaddress.IPv4Address(address) not in subnet:
+    if address and address not in subnet:
         yield f"the address of {one.name} is {address}, which is not in netboot_subnet, {subnet}: correct one of them"
     elif address == server.address:
         yield f"the address of {one.name} is {address}, which the server uses: choose another"
@@ -306,7 +306,7 @@ def common_problems(machines: t.Sequence[Machine], server: Server) -> Problems:
     """What is wrong with machines beside each other, and with what they have in common."""
     problems = [*_subnet_problems(server)]
     if not problems:
-        problems = [problem for one in machines for problem in _place_problems(one, server)]
+        problems = [problem for one in machines for problem in _place_problems(one, server, _subnet(server))]
     problems += [*_secret_problems(server), *_asset_problems(server), *_word_problems(server), *_shared(machines)]
     if not machines:
         problems.append("the group named by netboot_group has no hosts: add the machines you want to install")
@@ -318,7 +318,7 @@ def common_problems(machines: t.Sequence[Machine], server: Server) -> Problems:
 
 def folder_of(machine: Machine, server: Server) -> str:
     """Name of the machine's folder. A new generation has a new one, so that the machine installs itself again."""
-    text = f"{as_mac(machine.mac)} {machine.generation}"
+    text = f"{parse_mac(machine.mac)} {machine.generation}"
     return hmac.new(server.secret.encode(), text.encode(), hashlib.sha256).hexdigest()[:32]
 
 
@@ -328,7 +328,7 @@ def network_steps(machine: Machine) -> list[str]:
     The same interfaces, bonds, VLANs and addresses as the installed system gets, from the same description.
     """
     if not machine.networks:
-        return [f"dhcp,{as_mac(machine.mac)}"]
+        return [f"dhcp,{parse_mac(machine.mac)}"]
     steps = [f"name,{one.mac.lower()},{one.name}" for one in machine.networks if one.mac and one.name]
     for one in machine.networks:
         parts = "+".join(_device(part) for part in machine.networks if part.bond == one.name)
@@ -446,7 +446,7 @@ def plan_boot_files(machines: t.Sequence[Machine], server: Server, wrong: t.Iter
     for one in machines:
         key = folder_of(one, server)
         done = f"state/installed/{key}" in present
-        files[f"machines/{as_mac(one.mac).replace(':', '-')}.ipxe"] = _mac_script(one, server)
+        files[f"machines/{parse_mac(one.mac).replace(':', '-')}.ipxe"] = _mac_script(one, server)
         if done:
             # it has read its secrets, and nobody needs to be able to fetch them any more
             state["installed"].append(one.name)
@@ -456,7 +456,7 @@ def plan_boot_files(machines: t.Sequence[Machine], server: Server, wrong: t.Iter
         state["failed" if f"state/failed/{key}" in present else "waiting"].append(one.name)
         own = {"boot.ipxe": _start_script(one, server), "orders": _orders(one, server), **one.documents}
         files.update({f"keys/{key}/{file}": text for file, text in own.items()})
-    leases = [{"mac": as_mac(one.mac), "address": lease_address(one), "name": _label(one.name)} for one in machines]
+    leases = [{"mac": parse_mac(one.mac), "address": lease_address(one), "name": _label(one.name)} for one in machines]
     served = [
         {
             "path": f"{server.directory}/http/{path}",
@@ -472,7 +472,7 @@ def plan_boot_files(machines: t.Sequence[Machine], server: Server, wrong: t.Iter
     folders |= {f"{server.directory}/http/{name}" for name in ("", "assets", "keys", "machines")}
     folders.add(f"{server.directory}/{_secret_path(server)}")
     folders = {os.path.normpath(path) for path in folders}
-    subnet = ipaddress.IPv4Network(server.subnet)
+    subnet = _subnet(server)
     return BootFilesPlan(
         [],
         [
@@ -489,7 +489,7 @@ def plan_boot_files(machines: t.Sequence[Machine], server: Server, wrong: t.Iter
         leases,
         [f"{server.directory}/{path}" for path in _left_over(present, {*kept, *files})],
         state,
-        {"address": str(subnet.network_address), "mask": str(subnet.netmask)},
+        {"address": str(subnet.network), "mask": str(subnet.netmask)},
     )
 
 
