@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 from ctl_runner import FLEET
 from shop import WEB, Shop
+from support.warm_python import warm_python
 
 from flotilla.client import stream_calls as calls
 from flotilla.client.overview import Answers, Figures, ServiceFigures, Usage
@@ -158,10 +159,10 @@ def test_ansible_changes_what_the_commands_do(shop: Shop) -> None:
     shop.up(2)
     shop.ok("stop")
     (shop.folder / "play.yml").write_text(PLAY)
-    words = ["-i", "here,", "-c", "local", "-e", f"ansible_python_interpreter={sys.executable}", "-v", "play.yml"]
+    words = ["-i", "here,", "-c", "local", "-e", f"ansible_python_interpreter={warm_python()}", "-v", "play.yml"]
     done = subprocess.run(
         [Path(sys.executable).with_name("ansible-playbook"), *words],
-        env={**os.environ, "ANSIBLE_COLLECTIONS_PATH": str(FLEET.parent / ".collections")},
+        env={**os.environ, "ANSIBLE_CONFIG": str(FLEET.parent / "ansible.cfg"), "ANSIBLE_PIPELINING": "1"},
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,

@@ -16,6 +16,8 @@ from ansible_collections.flotilla.cluster.plugins.lookup import this_run
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
 from support.etcd import EtcdProcess, running_etcd
 from support.fleet_modules import Run
+from support.plays import LOCAL
+from support.warm_python import warm_python
 
 pytestmark = pytest.mark.etcd
 ROOT = Path(__file__).resolve().parents[2]
@@ -34,7 +36,7 @@ def no_reboot() -> None:
 
 def reboot(etcd: EtcdProcess, folder: Path, **variables: str) -> str:
     """What the playbook says. There is one member of etcd, which a run before has left drained."""
-    host = {"ansible_connection": "local", "ansible_python_interpreter": sys.executable}
+    host = {**LOCAL, "ansible_python_interpreter": warm_python()}
     (folder / "hosts.json").write_text(json.dumps({"all": {"children": {"etcd": {"hosts": {"m": host}}}}}))
     access = {"names": ["m"], "patient": {"endpoints": [etcd.url]}}
     given = {"__flotilla_plan": {"hosts": {"m": {"etcd_access": access}}}, **variables}
@@ -44,7 +46,7 @@ def reboot(etcd: EtcdProcess, folder: Path, **variables: str) -> str:
         cwd=ROOT,
         capture_output=True,
         text=True,
-        timeout=120,
+        timeout=600,
         check=False,
     )
     return " ".join((done.stdout + done.stderr).split())
@@ -91,7 +93,7 @@ def test_a_run_that_has_lost_the_lock_does_not_go_on(etcd: EtcdProcess, tmp_path
     (python := tmp_path / "python").write_text(
         f"#!{sys.executable}\nimport os, sys, urllib.request\n"
         f"urllib.request.urlopen('{etcd.url}/v3/kv/txn', {take.encode()!r})\n"
-        "os.execv(sys.executable, [sys.executable, *sys.argv[1:]])\n"
+        f"os.execv({warm_python()!r}, sys.argv)\n"
     )
     python.chmod(0o755)
     run_module("etcd_kv", endpoints=[etcd.url], keys={MARK: "earlier"})

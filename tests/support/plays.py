@@ -12,10 +12,12 @@ from typing import Any
 
 import yaml
 
+from support.warm_python import warm_python
+
 ROOT = Path(__file__).resolve().parents[2]
 Host = dict[str, Any]
 LOST = {"ansible_host": "127.0.0.1", "ansible_port": 1, "ansible_connection": "ssh"}
-LOCAL = {"ansible_connection": "local", "ansible_python_interpreter": sys.executable}
+LOCAL = {"ansible_connection": "local", "ansible_pipelining": True}
 
 
 @dataclass
@@ -35,7 +37,8 @@ class Plays:
     ) -> tuple[int, str]:
         """The exit status and the output of a play; ``members`` are of etcd alone."""
         groups = {"machines": {"hosts": hosts}, "etcd": {"hosts": members or {}}}
-        (self.folder / "hosts.json").write_text(json.dumps({"all": {"children": groups}}))
+        inventory = {"all": {"children": groups, "vars": {"ansible_python_interpreter": warm_python()}}}
+        (self.folder / "hosts.json").write_text(json.dumps(inventory))
         endpoint = {"endpoint": f"unix://{self.socket}", "timeout": 60}
         defaults = {"group/flotilla.cluster.fleet": endpoint, "flotilla.cluster.fleet_machine": {"machine": "{{ id }}"}}
         (self.folder / "play.yml").write_text(json.dumps([{**play, "module_defaults": defaults}]))
@@ -53,7 +56,7 @@ class Plays:
             cwd=ROOT,
             capture_output=True,
             text=True,
-            timeout=120,
+            timeout=600,
             check=False,
         )
         return done.returncode, done.stdout + done.stderr

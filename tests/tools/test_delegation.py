@@ -12,6 +12,7 @@ from pathlib import Path
 import yaml
 from support.commands import ROOT, done
 from support.playbooks import steps
+from support.warm_python import warm_python
 
 CONNECTION = "flotilla.cluster.controller"
 CONTROLLER = re.compile(r"localhost|127\.0\.0\.1|::1")
@@ -42,6 +43,7 @@ def test_one_variable_delegates_to_the_controller_by_default() -> None:
 def test_documents_are_written_and_releases_fetched_without_sudo(tmp_path: Path) -> None:
     """The inventory, an option and an extra variable all ask for sudo; the run fails if any of them takes effect."""
     variables, options = {"ansible_become": True}, ["--become", "-e", "ansible_become=true"]
+    options += ["-e", f"ansible_python_interpreter={warm_python()}"]
     programs = tmp_path / "bin"
     programs.mkdir()
     # xorriso's fifth argument is the image

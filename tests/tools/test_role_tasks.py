@@ -17,6 +17,7 @@ import pytest
 import yaml
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.steps import FINISH, SETUP
 from support.commands import ROOT, done
+from support.warm_python import warm_python
 
 pytestmark = pytest.mark.root
 
@@ -32,7 +33,7 @@ def run(folder: Path, tasks: list[dict[str, Any]], hosts: str = "one", fails: bo
     written = {"hosts": "all", "connection": "local", "gather_facts": False, **options, "tasks": tasks}
     (folder / "play.yml").write_text(json.dumps([written]))
     program = Path(sys.executable).with_name("ansible-playbook")
-    interpreter = f"ansible_python_interpreter={sys.executable}"
+    interpreter = f"ansible_python_interpreter={warm_python()}"
     command = shlex.join([str(program), "-i", f"{hosts},", "-e", interpreter, str(folder / "play.yml")])
     return done("sh", "-c", f"umask 077; exec {command}", timeout=120, check=not fails)[0]
 
@@ -193,7 +194,7 @@ def test_quadlets_are_deployed_while_the_first_machine_is_down(tmp_path: Path) -
     (tmp_path / "shop/web.container").write_text("[Container]\nImage=web:1\n")
     (tmp_path / "fleetctl").write_text(f'#!/bin/sh\nfor last; do :; done\nls "$last" > {tmp_path}/deployed\n')
     (tmp_path / "fleetctl").chmod(0o755)
-    here = f"ansible_connection=local ansible_become=false ansible_python_interpreter={sys.executable}"
+    here = f"ansible_connection=local ansible_become=false ansible_python_interpreter={warm_python()}"
     inventory = f"[machines]\ngone ansible_host=127.0.0.1 ansible_port=1\nhere {here}\n"
     (tmp_path / "hosts").write_text(inventory)
     program = str(Path(sys.executable).with_name("ansible-playbook"))
