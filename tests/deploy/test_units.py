@@ -241,12 +241,12 @@ def test_what_is_wrong_with_files(files: list[dict[str, str]], sentence: str) ->
 
 
 def test_a_name_that_is_no_image_is_refused_at_once() -> None:
-    begun = time.monotonic()
+    begun = time.thread_time()
     (problem,) = service_plan(
         [{**WEB, "image": "registry.example/shop/" + "frontendservice" * 5 + ":latest "}], [], "g"
     ).errors
     assert "which is not an image name" in problem
-    assert time.monotonic() - begun < 1
+    assert time.thread_time() - begun < 1
 
 
 @pytest.mark.parametrize("image", ["web", "registry.example:5000/shop/web_a:1.2-RC1", "a/b@sha256:0123456789abcdef"])

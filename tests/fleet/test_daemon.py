@@ -174,7 +174,7 @@ def shown(context: ssl.SSLContext, client: ssl.SSLContext) -> bytes | None:
 
 def test_new_certificates_are_shown_at_once_and_other_authorities_take_a_restart(tmp_path: Path) -> None:
     pair = tmp_path / "new.crt", tmp_path / "new.key"
-    make = ("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=x", "-keyout", str(pair[1]))
+    make = ("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=x", "-keyout", str(pair[1]))
     subprocess.run([*make, "-out", str(pair[0])], check=True, capture_output=True)
     authority = write(tmp_path / "ca.crt", pair[0].read_text())
     client = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)

@@ -15,7 +15,7 @@ def sample(seed: int, per_second: float, share: float, seconds: int, before: int
     """Return the samples of a proxy over so many seconds, which ended ``before`` seconds ago; the newest first."""
     dice, count = random.Random(seed), int(per_second * 5)
     ages = range(before, before + seconds, 5)
-    return [Answers(age, count, sum(dice.random() < share for _ in range(count))) for age in ages]
+    return [Answers(age, count, dice.binomialvariate(count, share)) for age in ages]
 
 
 @pytest.mark.parametrize(

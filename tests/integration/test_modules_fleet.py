@@ -46,7 +46,7 @@ class Cluster:
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     directory = tmp_path_factory.mktemp("fleet")
     for etcd in running_etcd(directory / "etcd"):
-        machines = {letter: FakeMachine(letter, [etcd.url], directory / letter) for letter in "abc"}
+        machines = {letter: FakeMachine(letter, [etcd.url], directory / letter, ttl=30) for letter in "abc"}
         with Server(machines["a"].registry, directory / "fleet.sock") as server:
             made = Cluster(server, machines)
             for machine in machines.values():

@@ -10,7 +10,6 @@ from typing import Any
 
 from flotilla.common import codec
 from flotilla.common.machine_requests import Image
-from flotilla.compose.config import Selection, read_config
 from flotilla.compose.project import ComposeProject
 from flotilla.deploy.sources import Sources
 from flotilla.spec.container import ContainerConfig
@@ -86,7 +85,7 @@ class Files:
         planned = plan_sources(Sources(name, paths, parent, variables or {}, proxies=proxies), still)
         if planned.errors:
             return Plan(planned)
-        config = read_config(Selection(paths, parent, name, variables or {}))
+        config = planned.config
         imported = ComposeProject(config).translate(
             still.state(config.name), still.images, None, read_descriptions(Proxy, proxies, [])
         )

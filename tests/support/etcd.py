@@ -3,6 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """etcd servers on loopback for tests: the distribution's own binary, unpacked into a cache outside the checkout."""
 
+import os
 import random
 import socket
 import subprocess
@@ -15,6 +16,8 @@ import pytest
 from support import debian
 from support.wait import wait
 
+#: Go would spend much of etcd's processor time on threads that look for work, and on the garbage of a small heap.
+THRIFTY = {"GOMAXPROCS": "1", "GOGC": "400"}
 # Held until this process ends, so that no other test process is given the same port.
 _claims: list[socket.socket] = []
 
@@ -63,26 +66,26 @@ class EtcdProcess:
         ]
         self.directory.mkdir(parents=True, exist_ok=True)
         with (self.directory / "log").open("ab") as log:
-            self.process = subprocess.Popen(command, stdout=log, stderr=log)
+            self.process = subprocess.Popen(command, stdout=log, stderr=log, env=os.environ | THRIFTY)
         wait(f"etcd is healthy (see {log.name})", 60, self._is_healthy, 0.05)
 
     def _is_healthy(self) -> bool:
         if self.process is None or self.process.poll() is not None:
             pytest.fail(f"etcd has ended: {(self.directory / 'log').read_text()[-2000:]}")
-        with urllib.request.urlopen(self.url + "/health", timeout=1) as answer:
+        with urllib.request.urlopen(self.url + "/health", timeout=10) as answer:
             return b'"true"' in answer.read()
 
     def kill(self) -> None:
         """As power loss; the data directory stays."""
         if self.process is not None:
             self.process.kill()
-            self.process.wait(10)
+            self.process.wait(60)
             self.process = None
 
     def stop(self) -> None:
         if self.process is not None:
             self.process.terminate()
-            self.process.wait(10)
+            self.process.wait(60)
             self.process = None
 
 

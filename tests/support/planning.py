@@ -28,6 +28,7 @@ from flotilla.common.unit.claim import NO_CLAIMS
 from flotilla.common.unit.file import parse_unit, serialize
 from flotilla.common.unit.records import FILES
 from flotilla.common.volumes import Volume, VolumeStatus
+from flotilla.compose.config import Config
 from flotilla.deploy.application import Application
 from flotilla.deploy.apply import Options, apply
 from flotilla.deploy.errors import RefusedError
@@ -173,6 +174,7 @@ class Planned(Observer):
 
     cluster: StillCluster
     name: str = ""
+    config: Config | None = None
     plan: ReleasePlan = dataclasses.field(default_factory=ReleasePlan)
     errors: list[str] = dataclasses.field(default_factory=list)
 
@@ -247,7 +249,8 @@ def plan_sources(sources: Sources, cluster: StillCluster, **options: Any) -> Pla
     """Deploy; ``options`` are those of ``apply``."""
     planned = Planned(cluster)
     try:
-        application = Application(sources)
+        planned.config = sources.read_compose() if sources.compose else None
+        application = Application(sources, planned.config)
         planned.name = application.name
         apply(application, cluster, Options(**{"author": "test", "commit": "none", **options}), planned)
     except RefusedError as error:

@@ -4,6 +4,7 @@
 """The plays and tasks of all playbooks and roles, as they are written."""
 
 import dataclasses
+import functools
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -43,6 +44,7 @@ def _steps(file: Path, items: list[dict[str, Any]], outer: dict[str, Any]) -> It
             yield from _steps(file, own.get(section, []), inherited)
 
 
+@functools.cache
 def steps() -> list[Step]:
     """Return every play, block and task of the collection."""
-    return [step for file in FILES for step in _steps(file, yaml.safe_load(file.read_text()) or [], {})]
+    return [step for file in FILES for step in _steps(file, yaml.load(file.read_text(), yaml.CSafeLoader) or [], {})]

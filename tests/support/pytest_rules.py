@@ -8,6 +8,7 @@
 When a test fails, each of its fixtures that has a method ``keep_logs(folder)`` saves its hosts' logs.
 """
 
+import gc
 import os
 import re
 import time
@@ -17,6 +18,7 @@ import pytest
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    gc.set_threshold(50_000)  # most objects are modules and tests, which stay
     config.addinivalue_line("markers", "fresh(read_only): needs hosts that no test has changed (support/shared.py)")
     config.addinivalue_line("markers", "destructive: no test can use its hosts afterwards (support/shared.py)")
     config.addinivalue_line("markers", "core: the main road of a suite on hosts, for make test-core")

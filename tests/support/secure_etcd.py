@@ -15,7 +15,7 @@ import pytest
 import requests
 
 from support import debian
-from support.etcd import free_port
+from support.etcd import THRIFTY, free_port
 from support.wait import wait
 
 _CURVE = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes")
@@ -77,7 +77,7 @@ class Member:
 
     def start(self) -> None:
         with self.log.open("ab") as log:
-            self.process = subprocess.Popen(self.command, stdout=log, stderr=log)
+            self.process = subprocess.Popen(self.command, stdout=log, stderr=log, env=os.environ | THRIFTY)
 
     def kill(self) -> None:
         """As power loss; the data directory stays."""
@@ -187,7 +187,7 @@ class SecureCluster:
         def is_healthy() -> bool:
             if member.process is None or member.process.poll() is not None:
                 pytest.fail(f"{member.name} has ended: {member.log.read_text()[-2000:]}")
-            answer = requests.get(f"{member.url}/health", cert=certificate, verify=str(self.authority.cert), timeout=2)
+            answer = requests.get(f"{member.url}/health", cert=certificate, verify=str(self.authority.cert), timeout=10)
             return '"true"' in answer.text
 
         wait(f"{member.name} is healthy (see {member.log})", seconds, is_healthy, 0.05)

@@ -4,6 +4,7 @@
 """The product's Python files import one another without a circle, also inside of functions, and stay short."""
 
 import ast
+import functools
 import graphlib
 import re
 from collections.abc import Callable, Iterator
@@ -26,17 +27,26 @@ LAYERS = (
 )
 
 
-def imported(path: Path) -> Iterator[Path]:
+def statements(node: ast.AST) -> Iterator[ast.AST]:
+    """Yield the statements below a node, at any depth. Expressions hold no imports, and are most of the nodes."""
+    for child in ast.iter_child_nodes(node):
+        if not isinstance(child, ast.expr):
+            yield child
+            yield from statements(child)
+
+
+@functools.cache
+def imported(path: Path) -> set[Path]:
     """The project's own files that a file imports."""
-    for node in ast.walk(ast.parse(path.read_text())):
+    found = set()
+    for node in statements(ast.parse(path.read_text())):
         if isinstance(node, ast.ImportFrom):
             base = path.parents[node.level - 1] if node.level else ROOT / "src"
             module = base.joinpath(*(node.module or "").split("."))
             for candidate in (module, *(module / alias.name for alias in node.names)):
                 files = (candidate.with_suffix(".py"), candidate / "__init__.py")
-                yield from (
-                    file.resolve() for file in files if file.is_file() and file != path.with_name("__init__.py")
-                )
+                found |= {file.resolve() for file in files if file.is_file() and file != path.with_name("__init__.py")}
+    return found
 
 
 def package(path: Path) -> Path:

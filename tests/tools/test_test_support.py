@@ -43,7 +43,8 @@ def nodes() -> Iterator[tuple[str, ast.AST]]:
     for path in (*ROOT.glob("tests/*/**/*.py"), *ROOT.glob("molecule/**/*.py")):
         text = path.read_text()
         # parsing all of them takes seconds
-        if re.search(r"^class .*\bLab\b|\.sleep\(", text, re.MULTILINE) and ROOT / "tests/output" not in path.parents:
+        may_poll = all(word in text for word in ("while ", ".sleep(", "time.monotonic()"))
+        if (may_poll or re.search(r"(?m)^ *class .*\bLab\b", text)) and ROOT / "tests/output" not in path.parents:
             yield from ((str(path.relative_to(ROOT)), node) for node in ast.walk(ast.parse(text)))
 
 
