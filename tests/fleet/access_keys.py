@@ -3,6 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Access keys for a cluster of fake machines, whose API listens with TLS."""
 
+import functools
 import http.client
 import json
 import ssl
@@ -17,6 +18,11 @@ from shop import Shop
 
 from flotilla.client.access_keys import read_key
 from flotilla.common import protocol
+
+
+@functools.cache
+def _trust(authority: str) -> ssl.SSLContext:
+    return ssl.create_default_context(cadata=authority)
 
 
 @dataclass
@@ -39,9 +45,7 @@ class Keys:
 
     def connect(self, key: str) -> http.client.HTTPSConnection:
         known = read_key(key)
-        return http.client.HTTPSConnection(
-            known.addresses[0], timeout=30, context=ssl.create_default_context(cadata=known.authority)
-        )
+        return http.client.HTTPSConnection(known.addresses[0], timeout=30, context=_trust(known.authority))
 
     def open(
         self, connection: http.client.HTTPSConnection, key: str, method: str, path: str, body: object = None

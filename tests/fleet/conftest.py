@@ -5,6 +5,7 @@
 
 import sys
 from collections.abc import AsyncIterator, Iterator
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -17,9 +18,12 @@ for _folder in (_HERE, _HERE.parents[1] / "src"):
 
 from access_keys import keys  # noqa: E402, F401
 from ctl_runner import _interruptible, ctl, store  # noqa: E402, F401
-from fakes import TTL, FakeMachine  # noqa: E402
+from fakes import TTL, Endpoints, FakeMachine  # noqa: E402
+from memory_etcd import Server  # noqa: E402
+from memory_gateway import serving  # noqa: E402
 from shop import shop  # noqa: E402, F401
 from support.etcd import EtcdProcess, running_etcd  # noqa: E402
+from support.virtual_time import virtual_time  # noqa: E402, F401
 
 
 @pytest.fixture(scope="module")
@@ -28,9 +32,22 @@ def etcd_process(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProce
 
 
 @pytest.fixture
-async def pair(etcd_process: EtcdProcess, tmp_path: Path) -> AsyncIterator[list[FakeMachine]]:
+def endpoints(request: pytest.FixtureRequest, virtual_time: object) -> Endpoints:  # noqa: F811
+    """An etcd in memory, in virtual time. A test that also uses ``etcd_process`` gets that one, and real time."""
+    return [request.getfixturevalue("etcd_process").url] if "etcd_process" in request.fixturenames else Server()
+
+
+@pytest.fixture
+async def etcd_url(endpoints: Endpoints) -> AsyncIterator[str]:
+    """The URL of that etcd, for the real client."""
+    async with serving(endpoints) if isinstance(endpoints, Server) else nullcontext(endpoints[0]) as url:
+        yield url
+
+
+@pytest.fixture
+async def pair(endpoints: Endpoints, tmp_path: Path) -> AsyncIterator[list[FakeMachine]]:
     prefix = f"/{tmp_path.name}/"
-    machines = [FakeMachine(x, [etcd_process.url], tmp_path / x, ttl=TTL, prefix=prefix) for x in "ab"]
+    machines = [FakeMachine(x, endpoints, tmp_path / x, ttl=TTL, prefix=prefix) for x in "ab"]
     for machine in machines:
         await machine.start()
     await wait_async("both present", 15, lambda: all(m.presence.lease for m in machines))

@@ -95,6 +95,7 @@ def ctl(
     capfd: pytest.CaptureFixture[str],
     monkeypatch: pytest.MonkeyPatch,
     _interruptible: None,
+    virtual_time: object,
 ) -> Iterator[Ctl]:
     for name in [name for name in os.environ if name.startswith("FLEETCTL_")]:
         monkeypatch.delenv(name)

@@ -1,13 +1,15 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A systemd in memory with the calls that the agent makes, and whole machines on it for tests with a real etcd."""
+"""A systemd in memory with the calls that the agent makes, and whole machines on it."""
 
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
+
+from memory_etcd import RemoteEtcd, Server
 
 from flotilla.common.unit.file import parse_unit
 from flotilla.common.unit.name import UNIT_TYPES
@@ -26,6 +28,8 @@ from flotilla.fleetd.runtime.state_files import StateFiles
 ME = "a" * 32
 SLEEP = "[Service]\nExecStart=/bin/sleep infinity\n"
 TTL = 2
+#: The URLs of a real etcd, or one in memory.
+type Endpoints = list[str] | Server
 
 
 class FakeSystemd:
@@ -259,13 +263,18 @@ class Rig:
                 return
 
 
+def connect(endpoints: Endpoints, patience: float = 10.0, *user: str) -> Etcd:
+    """Return a new client."""
+    return RemoteEtcd(endpoints) if isinstance(endpoints, Server) else Etcd(endpoints, None, patience, *user)
+
+
 class FakeMachine:
-    """One machine with agent, presence and engine on a real etcd; ``crash`` is power loss, ``restart`` a new fleetd."""
+    """One machine with agent, presence and engine; ``crash`` is power loss, ``restart`` a new fleetd."""
 
     def __init__(
         self,
         letter: str,
-        endpoints: list[str],
+        endpoints: Endpoints,
         directory: Path,
         ttl: int = 2,
         prefix: str = "/t/",
@@ -291,7 +300,7 @@ class FakeMachine:
         self.build()
 
     def build(self) -> None:
-        self.etcd = Etcd(self.endpoints, None, self.patience, *self.users.get("machine", ()))
+        self.etcd = connect(self.endpoints, self.patience, *self.users.get("machine", ()))
         self.etcd.probe = self.keys.leader
         state_files = self.state_files = StateFiles(self.directory / "state")
         self.cluster_guard = ClusterGuard(self.etcd, state_files, self.keys.prefix)

@@ -4,22 +4,29 @@
 """etcd in memory: revisions, transactions with compares, leases on a clock that tests turn, watches, compaction.
 
 :class:`Server` is the store, :class:`MemoryEtcd` a client of it with the calls of :class:`flotilla.etcd.Etcd`.
-``test_memory_etcd.py`` compares it with a real one.
+:class:`RemoteEtcd` is the client for whole machines. ``test_memory_etcd.py`` compares it with a real one.
 """
 
 import asyncio
 import base64
-from collections.abc import AsyncIterator, Sequence
-from dataclasses import dataclass, field
+import bisect
+import operator
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 from flotilla.etcd import KV, Compacted, EtcdError, Json, RangeResult, TxnResult, Unreachable, WatchEvent, prefix_end
 from flotilla.etcd.client import Cluster
+from flotilla.etcd.messages import INVALID, MAX_TXN_OPS
 from flotilla.fleetd.cluster.files import Cipher, FileStore
 from flotilla.fleetd.cluster.keys import Keys
 
+_STEP = 0.25  # seconds between two looks for leases that are over; etcd has 0.5
 
-def _key(request: Json, name: str = "key") -> str:
+
+def key_of(request: Json, name: str = "key") -> str:
     return base64.b64decode(request.get(name, "")).decode("utf-8", "surrogateescape")
 
 
@@ -28,6 +35,25 @@ def _between(key: str, first: str, end: bytes) -> bool:
     if not end:
         return key == first
     return raw >= first.encode("utf-8", "surrogateescape") and (end == b"\0" or raw < end)
+
+
+def end_of(request: Json) -> bytes:
+    return base64.b64decode(request.get("range_end", ""))
+
+
+def _check(compares: Sequence[Json], operations: Sequence[Json]) -> None:
+    """Raise what etcd says of a transaction that it takes in no state."""
+    puts = [operation["requestPut"] for operation in operations if "requestPut" in operation]
+    deletes = [operation["requestDeleteRange"] for operation in operations if "requestDeleteRange" in operation]
+    written = {key_of(put) for put in puts}
+    if max(len(compares), len(operations)) > MAX_TXN_OPS:
+        raise EtcdError("etcdserver: too many operations in txn request", INVALID)
+    if len(written) < len(puts) or any(
+        _between(key, key_of(gone), end_of(gone)) for gone in deletes for key in written
+    ):
+        raise EtcdError("etcdserver: duplicate key given in txn request", INVALID)
+    if sum(len(put["key"]) + len(put["value"]) for put in puts) * 3 / 4 > 1.5 * 2**20:
+        raise EtcdError("etcdserver: request is too large", INVALID)
 
 
 @dataclass
@@ -51,11 +77,16 @@ class Server:
     """When each lease ended that is no more."""
     news: asyncio.Event = field(default_factory=asyncio.Event)
     _next_lease: int = 1000
+    _turn: asyncio.TimerHandle | None = None
 
     # -- reading
 
     def select(self, key: str, end: bytes = b"") -> tuple[KV, ...]:
-        return tuple(self.keys[name] for name in sorted(self.keys, key=_bytes) if _between(name, key, end))
+        if not end:
+            return (self.keys[key],) if key in self.keys else ()
+        first = _bytes(key)
+        found = (name for name in self.keys if (raw := _bytes(name)) >= first and (raw < end or end == b"\0"))
+        return tuple(self.keys[name] for name in sorted(found, key=_bytes))
 
     def at(self, revision: int, key: str, end: bytes = b"") -> tuple[KV, ...]:
         """What there was at a revision."""
@@ -74,11 +105,13 @@ class Server:
         """Changes below the prefix from a revision on."""
         if revision <= self.compacted:
             raise Compacted(f"the watch starts before compacted revision {self.compacted}")
-        return [e for e in self.history if e.revision >= revision and e.key.startswith(prefix)]
+        first = bisect.bisect_left(self.history, revision, key=lambda event: event.revision)
+        return [event for event in self.history[first:] if event.key.startswith(prefix)]
 
     # -- writing
 
     def txn(self, compares: Sequence[Json], success: Sequence[Json], failure: Sequence[Json]) -> TxnResult:
+        _check(compares, success)
         holds = all(self._holds(compare) for compare in compares)
         operations = success if holds else failure
         for operation in operations:
@@ -90,12 +123,12 @@ class Server:
         for operation in operations:
             if "requestRange" in operation:
                 request = operation["requestRange"]
-                ranges.append(self.select(_key(request), base64.b64decode(request.get("range_end", ""))))
+                ranges.append(self.select(key_of(request), end_of(request)))
             elif "requestPut" in operation:
                 self._put(operation["requestPut"], revision)
             else:
                 request = operation["requestDeleteRange"]
-                gone = self.select(_key(request), base64.b64decode(request.get("range_end", "")))
+                gone = self.select(key_of(request), end_of(request))
                 deleted += len(gone)
                 for kv in gone:
                     self._delete(kv.key, revision)
@@ -103,14 +136,13 @@ class Server:
         return TxnResult(holds, self.revision, tuple(ranges), deleted)
 
     def _holds(self, compare: Json) -> bool:
-        kv = self.keys.get(_key(compare))
-        target = compare["target"]
-        found = 0 if kv is None else (kv.mod if target == "MOD" else kv.create)
-        wanted = int(compare["modRevision" if target == "MOD" else "createRevision"])
-        return found > wanted if compare["result"] == "GREATER" else found == wanted
+        target = compare["target"].lower()
+        found = [getattr(kv, target) for kv in self.select(key_of(compare), end_of(compare))] or [0]
+        holds = {"EQUAL": operator.eq, "GREATER": operator.gt, "LESS": operator.lt}[compare["result"]]
+        return all(holds(revision, int(compare[f"{target}Revision"])) for revision in found)
 
     def _put(self, request: Json, revision: int) -> None:
-        key = _key(request)
+        key = key_of(request)
         old = self.keys.get(key)
         value = base64.b64decode(request["value"])
         kv = KV(key, value, old.create if old else revision, revision, int(request.get("lease", 0)))
@@ -156,6 +188,16 @@ class Server:
         for lease in sorted(number for number, known in self.leases.items() if known.deadline <= self.clock):
             self.revoke(lease)
 
+    def keep_time(self) -> None:
+        """Have the running event loop turn the clock from now on. Time in which that loop is held up does not count."""
+
+        def turn() -> None:
+            self.tick(_STEP)
+            self._turn = None
+            self.keep_time()
+
+        self._turn = self._turn or asyncio.get_running_loop().call_later(_STEP, turn)
+
     def compact(self, revision: int) -> None:
         if revision <= self.compacted:
             raise Compacted(f"revision {revision} is compacted already", 11)
@@ -200,10 +242,11 @@ class MemoryEtcd:
     ) -> RangeResult:
         self._reach()
         found = self.server.at(revision, key, end) if revision else self.server.select(key, end)
+        found = tuple(replace(kv, value=b"") for kv in found) if keys_only else found
         return RangeResult(self.server.revision, found[: limit or None])
 
     async def prefix(self, prefix: str, keys_only: bool = False) -> RangeResult:
-        return await self.range(prefix, prefix_end(prefix))
+        return await self.range(prefix, prefix_end(prefix), keys_only=keys_only)
 
     async def txn(self, compares: Sequence[Json], success: Sequence[Json], failure: Sequence[Json] = ()) -> TxnResult:
         self._reach()
@@ -231,16 +274,40 @@ class MemoryEtcd:
 
     async def watch(self, prefix: str, revision: int) -> AsyncIterator[tuple[WatchEvent, ...]]:
         self._reach()
+        revision = revision or self.server.revision + 1
         yield ()
         while True:
             news = self.server.news
             events = self.server.events(prefix, revision)
+            revision = max(revision, self.server.revision + 1)
             if events:
-                revision = events[-1].revision + 1
                 yield tuple(events)
             else:
                 await news.wait()
                 self._reach()
+
+
+class RemoteEtcd(MemoryEtcd):
+    """A client whose leases end by themselves, and during whose reads and writes other tasks run."""
+
+    async def close(self) -> None:
+        self.down = True
+
+    async def lease_grant(self, ttl: int) -> int:
+        self.server.keep_time()
+        return await super().lease_grant(ttl)
+
+    async def range(self, *arguments: Any, **options: Any) -> RangeResult:
+        return await self._travel(partial(super().range, *arguments, **options))
+
+    async def txn(self, *arguments: Any) -> TxnResult:
+        return await self._travel(partial(super().txn, *arguments))
+
+    async def _travel[Answer](self, request: Callable[[], Awaitable[Answer]]) -> Answer:
+        await asyncio.sleep(0)
+        answer = await request()
+        await asyncio.sleep(0)
+        return answer
 
 
 def file_store(folder: Path) -> FileStore:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Three machines that roll out releases: real etcd, engine, agents and API, with systemd and docker in memory."""
+"""Three machines that roll out releases: real engine, agents and API, with systemd and docker in memory."""
 
 import asyncio
 import json
@@ -15,7 +15,7 @@ from typing import Any, TypeVar, cast
 
 import pytest
 from aiohttp import web
-from fakes import FakeMachine
+from fakes import Endpoints, FakeMachine
 from support.wait import wait
 
 from flotilla import __version__
@@ -101,7 +101,7 @@ class ReleaseCluster:
     :ivar network: what each machine says of the network, by its letter
     """
 
-    def __init__(self, etcd_url: str, folder: Path) -> None:
+    def __init__(self, endpoints: Endpoints, folder: Path) -> None:
         self.socket = folder / "fleet.sock"
         self.loop = asyncio.new_event_loop()
         self.images: dict[str, Image | None] = {}
@@ -144,7 +144,7 @@ class ReleaseCluster:
         self.sites: dict[str, TlsSite] = {}
         self._peers: list[Peers] = []
         self.machines: list[FakeMachine] = []
-        self._url, self._folder = etcd_url, folder
+        self._endpoints, self._folder = endpoints, folder
         (folder / "key").write_text("of the files")
         self._cipher = Cipher(folder / "key")
 
@@ -174,11 +174,12 @@ class ReleaseCluster:
 
     async def start(self) -> None:
         prefix = f"/{self._folder.name}/"
-        self.machines = [FakeMachine(one, [self._url], self._folder / one, 3, prefix) for one in "abc"]
+        ttl = 30 if isinstance(self._endpoints, list) else 3  # a real etcd also counts the time of a busy machine
+        self.machines = [FakeMachine(one, self._endpoints, self._folder / one, ttl, prefix) for one in "abc"]
         for machine in self.machines:
             await self._boot(machine)
         # the API has a connection of its own, which outlives any machine
-        self._api = FakeMachine("f", [self._url], self._folder / "f", prefix=prefix)
+        self._api = FakeMachine("f", self._endpoints, self._folder / "f", prefix=prefix)
         self.store = ReleaseStore(FileStore(self._api.etcd, self._api.keys, self._cipher))
         self.api: Registry = self._api.registry
         self.api.execute = self.execute  # type: ignore[method-assign]
@@ -439,8 +440,8 @@ class ReleaseCluster:
 
 
 @contextmanager
-def release_cluster(etcd_url: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ReleaseCluster]:
-    cluster = ReleaseCluster(etcd_url, folder)
+def release_cluster(endpoints: Endpoints, folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ReleaseCluster]:
+    cluster = ReleaseCluster(endpoints, folder)
     cluster.spy_on_monitoring(monkeypatch)
     monkeypatch.setattr(images, "execute", lambda _etcd, _keys, machine, request: cluster.execute(machine, request))
     thread = threading.Thread(target=cluster.loop.run_forever, daemon=True)

@@ -19,9 +19,9 @@ from typing import Any
 import pytest
 from api_server import UnixConnection
 from ctl_runner import FLEET, killed
+from fakes import Endpoints
 from release_cluster import SECONDS, ReleaseCluster, release_cluster
 from support import docker_compose
-from support.etcd import EtcdProcess
 from support.wait import wait
 
 from flotilla.cli.flotilla.main import main
@@ -121,7 +121,7 @@ class Shop:
 
 @pytest.fixture
 def shop(
-    etcd_process: EtcdProcess,
+    endpoints: Endpoints,
     tmp_path: Path,
     capfd: pytest.CaptureFixture[str],
     monkeypatch: pytest.MonkeyPatch,
@@ -131,7 +131,7 @@ def shop(
         monkeypatch.delenv(name)
     monkeypatch.setenv("PATH", docker_compose.path())
     monkeypatch.chdir(tmp_path)
-    with release_cluster(etcd_process.url, tmp_path, monkeypatch) as cluster:
+    with release_cluster(endpoints, tmp_path, monkeypatch) as cluster:
         monkeypatch.setenv("FLEETCTL_ENDPOINT", f"unix://{cluster.socket}")
         yield Shop(cluster, tmp_path, capfd)
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""fleetd validates, plans and stores releases, whatever a client sends; on a real etcd."""
+"""fleetd validates, plans and stores releases, whatever a client sends."""
 
 import asyncio
 from collections.abc import Sequence

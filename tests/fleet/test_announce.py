@@ -43,7 +43,7 @@ FLEET = Path(__file__).resolve().parents[2] / "src"
 
 
 @pytest.fixture
-def etcd() -> Server:
+def etcd(virtual_time: object) -> Server:
     return Server()
 
 
@@ -282,7 +282,7 @@ def test_an_announcement_is_its_connection(api: tuple[ApiServer, MemoryEtcd], et
     assert listed == [{**expected, "service": "web", "unit": "web@1.service"}]
     assert server.call("GET", "/fleet/v1/announcements?service=db").json == {"announcements": []}
     held.close()
-    wait("no announcement", 2, lambda: not keys_in(etcd), 0.01)
+    wait("no announcement", 10, lambda: not keys_in(etcd), 0.01)
 
 
 def test_a_fleetd_that_ends_lets_its_clients_go_at_once_and_leaves_the_keys(etcd: Server, tmp_path: Path) -> None:
@@ -494,7 +494,7 @@ def test_a_sidekick_that_is_killed_takes_its_key_along(
     with sidekick(tmp_path) as process:
         wait("the announcement", 10, lambda: bool(keys_in(etcd)), 0.01)
         process.kill()
-        wait("no announcement", 2, lambda: not keys_in(etcd), 0.01)
+        wait("no announcement", 10, lambda: not keys_in(etcd), 0.01)
 
 
 def test_a_sidekick_keeps_announcing_while_the_engine_restarts(

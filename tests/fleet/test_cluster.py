@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Three whole machines (agent, engine, presence, registry) on a real etcd, with systemd in memory."""
+"""Three whole machines (agent, engine, presence, registry) with systemd in memory."""
 
 import asyncio
 import time
@@ -9,8 +9,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
-from fakes import FakeMachine
-from support.etcd import EtcdProcess
+from fakes import Endpoints, FakeMachine, connect
 from support.wait import wait_async
 
 from flotilla.common.unit.file import parse_unit
@@ -56,14 +55,12 @@ class Cluster:
 
 
 @pytest.fixture
-async def cluster(etcd_process: EtcdProcess, tmp_path: Path) -> AsyncIterator[Cluster]:
+async def cluster(endpoints: Endpoints, tmp_path: Path) -> AsyncIterator[Cluster]:
     prefix = f"/{tmp_path.name}/"
-    machines = {
-        letter: FakeMachine(letter, [etcd_process.url], tmp_path / letter, ttl=TTL, prefix=prefix) for letter in "abc"
-    }
+    machines = {letter: FakeMachine(letter, endpoints, tmp_path / letter, ttl=TTL, prefix=prefix) for letter in "abc"}
     for machine in machines.values():
         await machine.start()
-    etcd = Etcd([etcd_process.url])
+    etcd = connect(endpoints)
     made = Cluster(machines, etcd)
     await wait_async("three machines present", 15, lambda: all(m.presence.lease for m in machines.values()))
     await wait_async("a leader", 15, lambda: len(made.leaders()) == 1)
@@ -73,6 +70,7 @@ async def cluster(etcd_process: EtcdProcess, tmp_path: Path) -> AsyncIterator[Cl
     await etcd.close()
 
 
+@pytest.mark.usefixtures("etcd_process")
 async def test_three_machines_and_units_spread_over_them(cluster: Cluster) -> None:
     for number in range(6):
         await cluster.put(f"u{number}.service")
@@ -86,6 +84,7 @@ async def test_three_machines_and_units_spread_over_them(cluster: Cluster) -> No
     assert view.current == "launched"
 
 
+@pytest.mark.usefixtures("etcd_process")
 async def test_metrics_tell_who_leads_and_what_is_there(cluster: Cluster) -> None:
     await cluster.put("x.service")
     await cluster.until_running("x.service")
@@ -141,6 +140,7 @@ async def test_a_dead_machine_loses_its_units_to_the_others_once(cluster: Cluste
         assert {name: now[name] for name in before} == before, "a unit of another machine was started again"
 
 
+@pytest.mark.usefixtures("etcd_process")
 async def test_the_leaders_death_is_survived(cluster: Cluster) -> None:
     await cluster.put("u.service")
     await cluster.until_running("u.service")
@@ -279,6 +279,7 @@ async def test_garbage_in_a_unit_freezes_it_where_it_runs(cluster: Cluster) -> N
     assert cluster.running("u.service")
 
 
+@pytest.mark.usefixtures("etcd_process")
 async def test_many_units_need_few_calls_of_systemd(cluster: Cluster) -> None:
     for number in range(60):
         await cluster.put(f"u{number}.service")
@@ -288,9 +289,9 @@ async def test_many_units_need_few_calls_of_systemd(cluster: Cluster) -> None:
 
 
 async def test_a_cloned_machine_is_refused_and_the_first_undisturbed(
-    cluster: Cluster, etcd_process: EtcdProcess, tmp_path: Path
+    cluster: Cluster, endpoints: Endpoints, tmp_path: Path
 ) -> None:
-    clone = FakeMachine("a", [etcd_process.url], tmp_path / "clone", ttl=TTL, prefix=cluster.machines["a"].keys.prefix)
+    clone = FakeMachine("a", endpoints, tmp_path / "clone", ttl=TTL, prefix=cluster.machines["a"].keys.prefix)
     clone.ip, clone.boot = "192.0.2.250", "boot-clone"
     clone.build()
     await clone.start()

@@ -1,17 +1,16 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""fleetctl, the API, the engine and the agents together, on a real etcd, with systemd in memory."""
+"""fleetctl, the API, the engine and the agents together, with systemd in memory."""
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 from aiohttp import web
-from fakes import FakeMachine
-from support.etcd import EtcdProcess, running_etcd
+from fakes import Endpoints, FakeMachine
 from support.wait import wait_async
 
 from flotilla.cli.fleetctl.main import main
@@ -20,11 +19,6 @@ from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.cluster.remote_exec import Answer, Request
 
 WEB = "[Service]\nExecStart=/bin/sleep infinity\n[X-Fleet]\nConflicts=web@*.service\n"
-
-
-@pytest.fixture(scope="module")
-def etcd_process(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
-    yield from running_etcd(tmp_path_factory.mktemp("etcd"))
 
 
 class AnsweringRegistry(Registry):
@@ -62,9 +56,9 @@ class Fleet:
 
 
 @pytest.fixture
-async def fleet(etcd_process: EtcdProcess, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> AsyncIterator[Fleet]:
+async def fleet(endpoints: Endpoints, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> AsyncIterator[Fleet]:
     prefix = f"/{tmp_path.name}/"
-    machines = [FakeMachine(letter, [etcd_process.url], tmp_path / letter, ttl=2, prefix=prefix) for letter in "abc"]
+    machines = [FakeMachine(letter, endpoints, tmp_path / letter, ttl=2, prefix=prefix) for letter in "abc"]
     for machine in machines:
         await machine.start()
     await wait_async("all machines", 15, lambda: all(machine.presence.lease for machine in machines))

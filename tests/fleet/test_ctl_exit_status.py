@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Exit status 0 of fleetctl means that it is done and runs: every command that changes something, in every way in
-which a cluster can fail to follow. Engine and agents are the real ones, on a real etcd, with systemd in memory.
+which a cluster can fail to follow. Engine and agents are the real ones, with etcd and systemd in memory.
 """
 
 import asyncio
@@ -12,8 +12,7 @@ from typing import NamedTuple
 
 import pytest
 from aiohttp import web
-from fakes import SLEEP, FakeMachine, put
-from support.etcd import EtcdProcess
+from fakes import SLEEP, Endpoints, FakeMachine, put
 from support.wait import wait_async
 from test_ctl_cluster import AnsweringRegistry, Fleet
 
@@ -133,10 +132,10 @@ FAULTS: dict[str, Callable[[FakeMachine], object]] = {
 
 @pytest.fixture
 async def fleet(
-    etcd_process: EtcdProcess, tmp_path: Path, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    endpoints: Endpoints, tmp_path: Path, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> AsyncIterator[Fleet]:
     monkeypatch.chdir(tmp_path)
-    machines = [FakeMachine(x, [etcd_process.url], tmp_path / x, ttl=30, prefix=f"/{tmp_path.name}/") for x in "ab"]
+    machines = [FakeMachine(x, endpoints, tmp_path / x, ttl=30, prefix=f"/{tmp_path.name}/") for x in "ab"]
     for machine in machines:
         await machine.start()
     await wait_async(

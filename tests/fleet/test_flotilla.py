@@ -42,6 +42,7 @@ def client(shop: Shop) -> Iterator[Cluster]:
         yield context.cluster
 
 
+@pytest.mark.usefixtures("etcd_process")
 def test_from_up_to_down(shop: Shop) -> None:
     said = shop.up(1, web="ports: ['8080:80'], environment: {PASSWORD: canary}")
     assert "create  web" in said

@@ -23,6 +23,7 @@ compares = st.one_of(
     st.tuples(st.just("mod"), keys, st.integers(-1, 3)),
     st.tuples(st.just("create"), keys, st.integers(-1, 3)),
     st.tuples(st.just("exists"), keys, st.none()),
+    st.tuples(st.just("unchanged"), keys, st.integers(-1, 3)),
 )
 operations = st.one_of(
     st.tuples(st.just("put"), keys, values),
@@ -52,7 +53,7 @@ def compare_of(kind: str, key: str, value: Any, recent: dict[str, list[int]]) ->
         return {**e.if_create(key, 0), "result": "GREATER"}
     known = [0, *recent.get(key, [])]
     revision = known[value] if -len(known) <= value < len(known) else 0
-    return (e.if_mod if kind == "mod" else e.if_create)(key, revision)
+    return {"mod": e.if_mod, "create": e.if_create, "unchanged": e.if_unchanged_since}[kind](key, revision)
 
 
 def operation_of(kind: str, key: str, value: Any) -> e.Json:
@@ -92,7 +93,7 @@ async def replay(client: Any, made: list[Any], base: int) -> list[Any]:
 @given(made=steps)
 def test_the_same_as_etcd(made: list[Any], etcd_process: EtcdProcess) -> None:
     async def both() -> tuple[list[Any], list[Any]]:
-        real = e.Etcd([etcd_process.url])
+        real = e.Etcd([etcd_process.url], timeout=30)
         try:
             await real.txn([], [e.op_delete("/", e.prefix_end("/"))])
             base = (await real.range("/")).revision
@@ -106,6 +107,26 @@ def test_the_same_as_etcd(made: list[Any], etcd_process: EtcdProcess) -> None:
     real, model = asyncio.run(both())
     # A watch may bring the changes in other batches.
     assert _joined(real) == _joined(model)
+
+
+@pytest.mark.parametrize(
+    ("compared", "changes", "reason"),
+    [
+        (129, [], "too many operations"),
+        (0, [e.op_get("/a")] * 129, "too many operations"),
+        (0, [e.op_put("/a", "1"), e.op_put("/a", "2")], "duplicate key"),
+        (0, [e.op_put("/a/b", "1"), e.op_delete("/a/", e.prefix_end("/a/"))], "duplicate key"),
+        (0, [e.op_put("/a", "x" * 1_600_000)], "too large"),
+    ],
+)
+async def test_it_refuses_what_etcd_refuses(
+    etcd_process: EtcdProcess, compared: int, changes: list[e.Json], reason: str
+) -> None:
+    for client in (MemoryEtcd(Server()), e.Etcd([etcd_process.url], timeout=30)):
+        with pytest.raises(e.EtcdError, match=reason) as refusal:
+            await client.txn([e.if_mod("/a", 0)] * compared, changes)
+        await client.close()
+        assert refusal.value.code == e.INVALID
 
 
 def _joined(told: list[Any]) -> list[Any]:

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Backups, restores, clones and verifications on a real etcd, with real leaders; machines only pretend to copy."""
+"""Backups, restores, clones and verifications, with real leaders; machines only pretend to copy."""
 
 import json
 import time
@@ -89,6 +89,7 @@ def holding(shop: Shop, kind: str, held: Task) -> Iterator[None]:
     wait("the operation's end", SECONDS, lambda: not read_record(shop).operation, pause=0.05)
 
 
+@pytest.mark.usefixtures("etcd_process")
 def test_only_what_was_in_a_backup_is_shown_as_saved_and_a_restore_repeats_later_migrations(saved: Shop) -> None:
     saved.ok("restore", "--yes")
     assert [saved.starts(name) for name in (DB, MIGRATE, WEB)] == [3, 1, 3]

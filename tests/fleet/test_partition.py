@@ -35,11 +35,11 @@ class Pair:
 
 
 @pytest.fixture
-async def pair(etcd_process: EtcdProcess, tmp_path: Path) -> AsyncIterator[Pair]:
-    proxy = Proxy(etcd_process.url)
+async def pair(etcd_url: str, tmp_path: Path) -> AsyncIterator[Pair]:
+    proxy = Proxy(etcd_url)
     await proxy.start()
     prefix = f"/{tmp_path.name}/"
-    b = FakeMachine("b", [etcd_process.url], tmp_path / "b", ttl=TTL, prefix=prefix)
+    b = FakeMachine("b", [etcd_url], tmp_path / "b", ttl=TTL, prefix=prefix)
     await b.start()
     made = Pair(FakeMachine("a", [proxy.url], tmp_path / "a", ttl=TTL, prefix=prefix, patience=1), b, proxy)
     await wait_async("b leads", 15, lambda: b.engine.leading)

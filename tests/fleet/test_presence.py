@@ -13,6 +13,8 @@ from support.wait import wait_async
 from flotilla import etcd as e
 from flotilla.fleetd.cluster import presence
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
 
 async def test_a_late_answer_does_not_make_the_next_renewal_late(monkeypatch: pytest.MonkeyPatch) -> None:
     """While etcd elects a leader an answer takes long; the lease counts from when it was asked for."""

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Standby copies and failovers on a real etcd, with real leaders and agents; machines only pretend to copy."""
+"""Standby copies and failovers, with real leaders and agents; machines only pretend to copy."""
 
 import asyncio
 import time
@@ -82,6 +82,7 @@ def test_an_old_copy_is_used_only_if_a_person_says_so(shop: Shop, second: str, m
     assert second in runs_on(shop)
 
 
+@pytest.mark.usefixtures("etcd_process")
 def test_a_move_takes_snapshots_and_leaves_a_standby_behind(shop: Shop, second: str) -> None:
     assert "for the last snapshot" in shop.ok("volume", "move", "shop_data")
     assert (runs_on(shop), status(shop).standby.host) == (second, "core-a")

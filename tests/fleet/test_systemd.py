@@ -26,6 +26,8 @@ from flotilla.fleetd.host.systemd import (
     unescape_path,
 )
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
 
 @pytest.mark.parametrize(
     ("path", "name"),

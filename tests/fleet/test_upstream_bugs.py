@@ -14,7 +14,6 @@ from unittest.mock import AsyncMock
 
 import pytest
 from fakes import FakeMachine, FakeSystemd
-from support.etcd import EtcdProcess
 from support.wait import wait_async
 
 from flotilla.common.config import Config
@@ -47,11 +46,11 @@ def test_no_endpoint_is_a_guess() -> None:
     assert Config().etcd_servers == ("http://127.0.0.1:2379",)
 
 
-async def test_an_endpoint_that_refuses_holds_up_no_start(etcd_process: EtcdProcess, tmp_path: Path) -> None:
+async def test_an_endpoint_that_refuses_holds_up_no_start(etcd_url: str, tmp_path: Path) -> None:
     with socket.socket() as closed:  # bound and not listening: connections are refused
         closed.bind(("127.0.0.1", 0))
         dead = f"http://127.0.0.1:{closed.getsockname()[1]}"
-        for number, endpoints in enumerate(([dead, etcd_process.url], [etcd_process.url, dead], [dead, dead])):
+        for number, endpoints in enumerate(([dead, etcd_url], [etcd_url, dead], [dead, dead])):
             machine = FakeMachine("a", endpoints, tmp_path / str(number), TTL, f"/{tmp_path.name}{number}/")
             begun = time.monotonic()
             await machine.start()
@@ -61,7 +60,7 @@ async def test_an_endpoint_that_refuses_holds_up_no_start(etcd_process: EtcdProc
                 assert time.monotonic() - begun < 5
             else:  # and without any that answers it goes on trying
                 await asyncio.sleep(0.5)
-                machine.etcd._endpoints[:] = [etcd_process.url, dead]
+                machine.etcd._endpoints[:] = [etcd_url, dead]
                 await wait_async("registered", 10, lambda m=machine: m.presence.lease)  # type: ignore[misc]
             await machine.stop()
 
@@ -71,9 +70,9 @@ async def test_an_endpoint_that_refuses_holds_up_no_start(etcd_process: EtcdProc
 
 @pytest.mark.parametrize("committed", [True, False])
 async def test_a_registration_without_an_answer_is_taken_up(
-    etcd_process: EtcdProcess, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, committed: bool
+    etcd_url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, committed: bool
 ) -> None:
-    machine = FakeMachine("a", [etcd_process.url], tmp_path / "a", TTL, f"/{tmp_path.name}/")
+    machine = FakeMachine("a", [etcd_url], tmp_path / "a", TTL, f"/{tmp_path.name}/")
     real, lost = Etcd.txn, []
 
     async def txn(self: Etcd, compares: Sequence[Json], success: Sequence[Json]) -> TxnResult:
@@ -157,6 +156,7 @@ class Stubborn(FakeSystemd):
         await super().disable(names)
 
 
+@pytest.mark.usefixtures("virtual_time")
 async def test_units_are_unloaded_together_and_one_that_cannot_be_holds_up_none(tmp_path: Path) -> None:
     systemd = Stubborn()
     rig = Rig(tmp_path, systemd)

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""``flotilla volume`` and drains on a real etcd, with real leaders and agents; machines only pretend to copy."""
+"""``flotilla volume`` and drains, with real leaders and agents; machines only pretend to copy."""
 
 import json
 from argparse import Namespace
@@ -133,6 +133,7 @@ def test_a_volume_is_not_forgotten_while_its_source_has_it_under_the_same_name(s
     assert not any("shop_data" in names for names in shop.cluster.volumes.values())
 
 
+@pytest.mark.usefixtures("etcd_process")
 def test_a_unit_runs_during_the_first_copy_and_not_during_the_last(shop: Shop) -> None:
     with moving(shop, ("b", "receive", False)):
         assert runs_on(shop) == "a"

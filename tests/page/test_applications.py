@@ -50,6 +50,11 @@ def etcd_process(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProce
     yield from running_etcd(tmp_path_factory.mktemp("etcd"))
 
 
+@pytest.fixture
+def endpoints(etcd_process: EtcdProcess) -> list[str]:
+    return [etcd_process.url]
+
+
 def make_day(cpu: float, mebibytes: int, per_minute: int) -> ServiceFigures:
     """Return one machine's figures of a service that is busy by day."""
 

@@ -1,14 +1,16 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Role service and the module deploy, as Ansible runs them, on a cluster whose systemd and docker are in memory."""
+"""Role service and the module deploy, as Ansible runs them, on a cluster that is in memory."""
 
 import json
 import shutil
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock
 
@@ -17,13 +19,21 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller 
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "fleet"))
 
+from memory_etcd import Server
 from release_cluster import SECONDS, ReleaseCluster, release_cluster
 from support import docker_compose
-from support.etcd import EtcdProcess, running_etcd
 from support.plays import LOCAL, LOST, ROOT, Host, Plays
 from support.wait import wait
 
 from flotilla.cli.flotilla.main import main as flotilla
+from flotilla.client.api import Client, Endpoint
+from flotilla.client.applications import Cluster
+from flotilla.deploy.application import Application
+from flotilla.deploy.apply import Options, apply
+from flotilla.deploy.errors import ReleaseFailedError
+from flotilla.deploy.follow import Observer
+from flotilla.deploy.sources import Sources
+from flotilla.spec.request import Policy
 
 
 @dataclass
@@ -32,6 +42,13 @@ class Fleet(Plays):
 
     def units(self) -> dict[str, str]:
         return self.cluster.units()
+
+    def prepare(self, service: dict[str, Any], rollback: bool = True) -> None:
+        """Deploy a service as the role does, without the seconds that a play takes."""
+        application = Application(Sources("shop", services=[{"image": "example/image:1", **service}]))
+        with closing(Client(Endpoint(f"unix://{self.socket}"), SECONDS)) as client:
+            transport = SimpleNamespace(send=lambda requests: [client.exchange_within(*one) for one in requests])
+            apply(application, Cluster(transport), Options(Policy(SECONDS, 0, rollback), wait=True), Observer())
 
     def deploy(
         self, *services: dict[str, Any], hosts: dict[str, Host] | None = None, **variables: Any
@@ -50,15 +67,10 @@ class Fleet(Plays):
         return self.play(play, hosts or {"one": LOCAL}, **given)
 
 
-@pytest.fixture(scope="module")
-def etcd_process(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
-    yield from running_etcd(tmp_path_factory.mktemp("etcd"))
-
-
 @pytest.fixture
-def fleet(etcd_process: EtcdProcess, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Fleet]:
+def fleet(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Fleet]:
     monkeypatch.setenv("PATH", docker_compose.path())
-    with release_cluster(etcd_process.url, tmp_path, monkeypatch) as cluster:
+    with release_cluster(Server(), tmp_path, monkeypatch) as cluster:
         yield Fleet(tmp_path, cluster.socket, cluster)
 
 
@@ -114,7 +126,7 @@ def test_another_host_goes_on_for_one_that_is_lost_while_it_deploys(fleet: Fleet
 
 
 def test_a_new_name_that_does_not_come_up_leaves_the_old_one_alone(fleet: Fleet) -> None:
-    assert fleet.deploy({"name": "web"})[0] == 0
+    fleet.prepare({"name": "web"})
     fleet.cluster.fail("broken")
     code, output = fleet.deploy({"name": "shop", "image": "broken"})
     assert code == 2
@@ -136,7 +148,7 @@ def test_no_rollback_may_be_asked_for_on_the_command_line(fleet: Fleet) -> None:
 
 def test_a_replica_that_waits_for_its_machine_fails_the_play_and_rolls_nothing_back(fleet: Fleet) -> None:
     database, cluster = {"name": "db", "constraints": {"sticky": True}}, fleet.cluster
-    assert fleet.deploy(database)[0] == 0
+    fleet.prepare(database)
     (holder,) = (machine for machine in cluster.machines if "db@1.service" in machine.systemd.active)
     cluster.run(holder.die())
     wait(
@@ -154,12 +166,13 @@ def test_a_replica_that_waits_for_its_machine_fails_the_play_and_rolls_nothing_b
 def test_a_version_that_was_given_up_is_tried_again_when_it_is_deployed_again(
     fleet: Fleet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert fleet.deploy({"name": "db"})[0] == 0
+    fleet.prepare({"name": "db"})
     fleet.cluster.fail("db:2")
     for machine in fleet.cluster.machines:
         # the old version was stopped for the new one, so the machine does not try again by itself
         monkeypatch.setattr(machine.systemd, "reload_failure", AsyncMock(return_value="failed"))
-    assert fleet.deploy({"name": "db", "image": "db:2"}, service_rollback=False)[0] == 2
+    with pytest.raises(ReleaseFailedError):
+        fleet.prepare({"name": "db", "image": "db:2"}, rollback=False)
     for machine in fleet.cluster.machines:
         machine.systemd.failing.clear()
     code, output = fleet.deploy({"name": "db", "image": "db:2"})
@@ -199,13 +212,13 @@ def test_the_role_works_as_the_git_job_has_it(fleet: Fleet, monkeypatch: pytest.
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(path, copy)
     monkeypatch.setenv("ANSIBLE_COLLECTIONS_PATH", str(fleet.folder / "collections"))
-    code, output = fleet.deploy({"name": "web"}, flags=("-vv",))
+    code, output = fleet.deploy({"name": "web"}, flags=("-vv",), ansible_python_interpreter=sys.executable)
     assert code == 0, output
     assert str(installed) in output
 
 
 def test_a_misspelt_variable_removes_nothing(fleet: Fleet) -> None:
-    assert fleet.deploy({"name": "web"})[0] == 0
+    fleet.prepare({"name": "web"})
     before = fleet.units()
     code, output = fleet.deploy(service_list=None, services_list=[{"name": "web", "image": "example/image:1"}])
     assert "services_list is not a variable of flotilla.cluster" in " ".join(output.split())

@@ -33,6 +33,7 @@ from flotilla.fleetd.cluster.presence import Lease
 from flotilla.fleetd.host.systemd import MANAGER, MANAGER_PATH, ActiveState, Ended, Systemd
 from flotilla.fleetd.runtime.clock import now
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
 TEXT = "[Service]\nExecStart=/bin/true\n"
 
 

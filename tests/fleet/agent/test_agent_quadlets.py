@@ -18,6 +18,7 @@ from flotilla.fleetd.cluster.model import Assignment, JobState
 from flotilla.fleetd.fence_command import fence
 from flotilla.fleetd.host.systemd import Ended
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
 GENERATOR = r"""#!/bin/sh
 if [ "$1" = -version ]; then echo 5.4.2; exit; fi
 cd "$QUADLET_UNIT_DIRS" && echo run >> "$(dirname "$0")/runs"

@@ -14,6 +14,7 @@ from flotilla.fleetd.agent import failures
 from flotilla.fleetd.cluster.model import Assignment, UnitState
 from flotilla.fleetd.host.systemd import ActiveState
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
 NAME = "web@1.service"
 REPLICA = f"[Service]\nExecStart=/bin/x\n[{SECTION}]\nGroup=shop\n"
 UP, RESTING = ActiveState("loaded", "active", "running"), ActiveState("loaded", "activating", "auto-restart")

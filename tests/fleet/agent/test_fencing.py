@@ -17,6 +17,8 @@ from flotilla.fleetd.main import main
 from flotilla.fleetd.runtime.clock import now
 from flotilla.fleetd.runtime.state_files import StateFiles
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
 
 @pytest.mark.parametrize(
     ("result", "deadline", "expected"),

@@ -19,6 +19,7 @@ from flotilla.plan.render.units import units_of
 from flotilla.spec.deployment import Deployment
 from flotilla.spec.service import Service
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
 DB = Service(name="db", image="db", data=("data",), standby_seconds=30)
 JOB = Service(name="job", image="job", schedule="daily", standby_seconds=30)
 API = Service(name="api", image="api", after=("db",), replicas=0)

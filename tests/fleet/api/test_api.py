@@ -8,6 +8,7 @@ import contextlib
 import json
 import logging
 import os
+import select
 import socket
 import time
 from collections.abc import Iterator
@@ -249,21 +250,18 @@ def test_a_line_or_header_that_is_too_long(server: Server, caplog: pytest.LogCap
     assert "Traceback" not in caplog.text
 
 
-def test_a_client_that_sends_its_body_slowly_is_told_so_and_blocks_nobody(
-    server: Server, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(handlers, "BODY_TIMEOUT", 0.3)
+def test_a_client_that_sends_its_body_slowly_is_told_so_and_blocks_nobody(virtual_time: object, server: Server) -> None:
     connection = UnixConnection(server.path)
     connection.putrequest("PUT", "/fleet/v1/units/a.service")
     connection.putheader("Content-Type", "application/json")
     connection.putheader("Content-Length", "100")
     connection.endheaders(b"{")
-    started = time.monotonic()
     assert server.get("units").status == 200
-    assert time.monotonic() - started < 0.25
+    assert not select.select([connection.sock], [], [], 0)[0], "the other one was served only afterwards"
+    time.sleep(handlers.BODY_TIMEOUT)
     response = connection.getresponse()
     assert response.status == 408
-    assert b"did not arrive within 0.3 s" in response.read()
+    assert b"did not arrive within 30 s" in response.read()
     connection.close()
 
 
@@ -291,8 +289,9 @@ def test_who_is_one_too_many_is_told_so_and_nobody_else_notices(tmp_path: Path, 
         kept.close()
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_who_sends_no_whole_request_is_not_waited_for(tmp_path: Path, store: MemoryStore) -> None:
-    with Server(store, tmp_path / "s", Connections(silence=0.4)) as server:
+    with Server(store, tmp_path / "s", Connections(silence=4)) as server:
         stream = Stream(server)
         assert stream.line() == b"\n"
         half, asks = _plug(server, b"GET /fleet/v1/units HTT"), UnixConnection(server.path)
@@ -300,11 +299,11 @@ def test_who_sends_no_whole_request_is_not_waited_for(tmp_path: Path, store: Mem
         for _time in range(10):  # asks all the time, each time later than the other has been silent
             asks.request("GET", "/fleet/v1/units")
             assert asks.getresponse().read() == b"{}"
-            time.sleep(0.1)
+            time.sleep(1)
         with half, contextlib.suppress(ConnectionResetError):
             assert half.recv(100) == b""
         asks.close()
-        assert time.monotonic() - begun < 3
+        assert time.monotonic() - begun < 30
         server.run(lambda: store.tell("unit", "a.service"))
         assert stream.event()["name"] == "a.service", "a stream is no silence"
         stream.close()

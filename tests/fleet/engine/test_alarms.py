@@ -12,6 +12,8 @@ from aiohttp import test_utils, web
 from flotilla.fleetd.engine import alarms
 from flotilla.fleetd.runtime.state_files import StateFiles
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
 
 async def test_an_outage_is_told_once_also_across_a_restart(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     clock, told = [0.0], []

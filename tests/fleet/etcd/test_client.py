@@ -128,7 +128,7 @@ class Behind:
 
 
 @pytest.fixture
-async def behind() -> AsyncIterator[tuple[Behind, Etcd]]:
+async def behind(virtual_time: object) -> AsyncIterator[tuple[Behind, Etcd]]:
     etcd = Behind()
     application = web.Application()
     application.router.add_route("*", "/{path:.*}", etcd.answer)
@@ -229,8 +229,8 @@ def test_a_silent_stream_from_a_dead_machine_ends_before_any_lease_of_five_secon
     assert idle + interval * count < 5
 
 
-async def test_a_call_ends_in_time_however_many_members_are_silent(etcd_process: EtcdProcess) -> None:
-    proxies = [Proxy(etcd_process.url) for _ in range(5)]
+async def test_a_call_ends_in_time_however_many_members_are_silent(etcd_url: str) -> None:
+    proxies = [Proxy(etcd_url) for _ in range(5)]
     for proxy in proxies:
         await proxy.start()
         proxy.cut()
@@ -247,14 +247,14 @@ async def test_a_call_ends_in_time_however_many_members_are_silent(etcd_process:
 
 
 async def test_a_machine_returns_to_its_own_member_and_does_not_hang_on_another(
-    etcd_process: EtcdProcess, monkeypatch: pytest.MonkeyPatch
+    etcd_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("flotilla.etcd.client.RETURN_SECONDS", 0.1)
-    near, far = Proxy(etcd_process.url), Proxy(etcd_process.url)
+    near, far = Proxy(etcd_url), Proxy(etcd_url)
     for proxy in (near, far):
         await proxy.start()
     near.cut()
-    client, writer = Etcd([near.url, far.url], timeout=0.5), Etcd([etcd_process.url])
+    client, writer = Etcd([near.url, far.url], timeout=0.5), Etcd([etcd_url])
     prefix = f"/home-{time.monotonic_ns()}/"
     start = (await client.prefix(prefix)).revision + 1
     watch = client.watch(prefix, start)

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Which replicas are awaited, and for how long, against a real etcd."""
+"""Which replicas are awaited, and for how long."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 from network_views import API, PEERS, SETTINGS, WEB, replica, view
-from support.etcd import EtcdProcess
 from support.wait import wait_async
 
 from flotilla import etcd as e
@@ -62,8 +61,8 @@ class Machine:
 
 
 @pytest.fixture
-async def machine(etcd_process: EtcdProcess, tmp_path: Path) -> AsyncIterator[Machine]:
-    made, others = Machine(etcd_process.url, tmp_path), asyncio.all_tasks()
+async def machine(etcd_url: str, tmp_path: Path) -> AsyncIterator[Machine]:
+    made, others = Machine(etcd_url, tmp_path), asyncio.all_tasks()
     following = asyncio.create_task(made.registry.run())
     await wait_async("it follows etcd", 30, made.registry.is_current.is_set)
     await made.put({UNIT_KEY: LAUNCHED, TARGET_KEY: encode_target(Target("a")), STATE_KEY: encode_state(STATE)})

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""For how long a replica is drained, by the reports of machines in a real etcd."""
+"""For how long a replica is drained, by the reports of machines in etcd."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 from network_views import SETTINGS, view
-from support.etcd import EtcdProcess
 from support.wait import wait_async
 
 from flotilla import etcd as e
@@ -88,8 +87,8 @@ class Machine:
 
 
 @pytest.fixture
-async def machine(etcd_process: EtcdProcess, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Machine]:
-    made = Machine(etcd_process.url, tmp_path)
+async def machine(etcd_url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Machine]:
+    made = Machine(etcd_url, tmp_path)
     monkeypatch.setattr(proxy, "list_busy_servers", made.list_busy)
     monkeypatch.setattr(draining, "SILENCE_SECONDS", 600)
     tasks = [asyncio.create_task(work) for work in (made.registry.run(), made.drains.job.run(), made.guests.job.run())]

@@ -11,6 +11,8 @@ from support.wait import wait_async
 
 from flotilla.supervisor.network import system
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
 
 class Work:
     def __init__(self) -> None:
