@@ -11,7 +11,6 @@ each run of a unit appends a new row to its volumes.
 
 import contextlib
 import itertools
-import os
 from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
@@ -21,6 +20,7 @@ from hypothesis import HealthCheck, event, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 from support.planning import StillCluster, plan_sources, report
+from support.seed import HISTORIES
 from world import A, B, C, World
 
 from flotilla.client.errors import CtlError
@@ -507,7 +507,7 @@ class StandbyHistories(Histories):
 
 TestHistories, TestStandbyHistories = Histories.TestCase, StandbyHistories.TestCase
 TestHistories.settings = TestStandbyHistories.settings = settings(
-    max_examples=int(os.environ.get("HISTORIES", "60")),
+    max_examples=HISTORIES,
     stateful_step_count=25,
     deadline=None,
     suppress_health_check=list(HealthCheck),

@@ -28,6 +28,7 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 from memory_etcd import MemoryEtcd, Server
+from support.seed import HISTORIES
 
 from flotilla import etcd as e
 from flotilla.common.unit.glob import glob_match
@@ -687,7 +688,7 @@ class Cluster(RuleBasedStateMachine):
 
 
 TestRegistryMachine = Cluster.TestCase
-TestRegistryMachine.settings = settings(max_examples=200, stateful_step_count=50, deadline=None, print_blob=True)
+TestRegistryMachine.settings = settings(max_examples=HISTORIES, stateful_step_count=50, print_blob=True)
 
 
 # -- the machine finds what is broken -------------------------------------------------
