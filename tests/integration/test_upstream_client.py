@@ -6,9 +6,11 @@
 import asyncio
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from support.etcd import running_etcd
 from support.upstream import archive
 from support.wait import wait_async
 
@@ -16,7 +18,6 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "fleet"))
 
 from fakes import FakeSystemd
 from test_ctl_cluster import Fleet
-from test_ctl_cluster import etcd_process as etcd_process
 from test_ctl_cluster import fleet as fleet
 from test_wire import Pki
 from test_wire import https as https
@@ -26,6 +27,12 @@ pytestmark = [pytest.mark.etcd, pytest.mark.slow]
 
 CERTIFICATES = {"ca": ("ca", "crt"), "cert": ("client", "crt"), "key": ("client", "key")}
 SLEEP = "[Service]\nExecStart=/bin/sleep infinity\n"
+
+
+@pytest.fixture(scope="module")
+def endpoints(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[str]]:
+    for etcd in running_etcd(tmp_path_factory.mktemp("etcd")):
+        yield [etcd.url]
 
 
 @pytest.fixture(scope="module")
