@@ -9,6 +9,7 @@ import socket
 import subprocess
 import time
 from datetime import UTC, datetime
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
 
@@ -132,6 +133,15 @@ def test_a_container_gets_its_number_secrets_and_proxies_and_keeps_its_own_resol
     assert sorted(body["Env"]) == ['A="%i"', "B=own", "EXIT=0", "NO_PROXY=a", "no_proxy=a"]
     assert body["HostConfig"]["Binds"] == ["/r:/etc/resolv.conf:rw"]
     assert "RestartPolicy" not in body["HostConfig"]
+
+
+def test_the_mac_address_of_a_container_follows_from_its_ip_address(machine: Machine) -> None:
+    """With podman's random one, neighbours would send to the container before it for up to a minute."""
+    run_to_end(machine, machine.write_spec(EXIT="0"))
+    body = machine.containers["c1"]["Config"]
+    (link,) = body["NetworkingConfig"]["EndpointsConfig"].values()
+    expected = f"02:42:{IPv4Address(link['IPAMConfig']['IPv4Address']).packed.hex(':')}"
+    assert (body.get("MacAddress"), link.get("MacAddress")) == (expected, expected)
 
 
 def test_output_goes_straight_to_the_journal_unless_it_is_wanted_elsewhere(machine: Machine) -> None:

@@ -4,6 +4,7 @@
 """How the supervisor replaces the container of a running unit, and takes that back."""
 
 import os
+import socket
 import subprocess
 import time
 from typing import Any
@@ -168,3 +169,16 @@ def test_stopping_first_also_waits_for_the_container_of_the_update_before(machin
     start(machine)
     assert update(machine, "start-first", LISTEN=HTTP) == update(machine, "stop-first", LISTEN=HTTP, MORE="1") == 0
     assert machine.list_events("stop c1", "start c3") == ["stop c1", "start c3"]
+
+
+@pytest.mark.parametrize("order", ["stop-first", "start-first"])
+def test_the_last_output_of_the_old_container_is_copied_by_the_next_supervisor(machine: Machine, order: str) -> None:
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as journal:
+        journal.bind(str(machine.root / "journal"))
+        journal.setblocking(False)
+        machine.call("run", machine.write_spec({"log_driver": "local"}, LISTEN=HTTP))
+        machine.await_event("READY")
+        machine.kill_after = "stop c1"
+        assert update(machine, order, LISTEN=HTTP) == 0
+        machine.await_event("remove c1")
+        assert journal.recv(999).endswith(b"MESSAGE=c1 has ended\n")

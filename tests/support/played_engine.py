@@ -5,7 +5,7 @@
 
 A container's variables say how it behaves: EXIT (at once, with this code), LISTEN (entries of /proc/net/tcp), HEALTH
 (what the engine says), CHECK (the exit status of its health check), REFUSE (why it does not start), and BROKEN
-(a request that fails).
+(a request that fails). Its only output is one line at its end.
 """
 
 import contextlib
@@ -41,7 +41,8 @@ class _Handler(BaseHTTPRequestHandler):
         with contextlib.suppress(OSError):  # the supervisor was killed
             with machine.lock:
                 status, answer = machine.answer(self.command, url.path.split("/")[1:], dict(parse_qsl(url.query)), body)
-                self.wfile.write(f"HTTP/1.0 {status} X\r\n\r\n{'' if answer is None else json.dumps(answer)}".encode())
+                content = (answer or b"") if isinstance(answer, bytes | None) else json.dumps(answer).encode()
+                self.wfile.write(f"HTTP/1.0 {status} X\r\n\r\n".encode() + content)
                 machine.watchers += [self.connection] * (url.path == "/events")
             if url.path == "/events":
                 self.rfile.read()
@@ -181,6 +182,9 @@ class Machine(socketserver.ThreadingUnixStreamServer):
         variables = dict(one.split("=", 1) for one in known["Config"].get("Env", ()))
         if variables.get("BROKEN") == verb:
             return 500, {"message": "its layer is damaged"}
+        if verb == "logs":
+            line = f"{known['Id']} has ended\n".encode()
+            return 200, None if known["State"].get("Running") else b"\1\0\0\0" + len(line).to_bytes(4) + line
         if kind == "exec" or verb in ("exec", "json"):
             return 200, {**known, "ExitCode": int(variables.get("CHECK", 1))}
         return self._start(known, variables) if verb == "start" else self._change(known, verb, query)

@@ -11,7 +11,7 @@ from flotilla.common.network import NetworkService, NetworkSettings
 from flotilla.fleetd.cluster.model import Target, Unit
 from flotilla.node import required_volumes
 from flotilla.spec.container import ContainerConfig
-from flotilla.supervisor import calls, engine, host, readiness, replica, replicas, resolve, update
+from flotilla.supervisor import calls, engine, host, logs, readiness, replica, replicas, resolve, update
 from flotilla.supervisor.containers import Containers
 from flotilla.supervisor.factory import Factory
 from flotilla.supervisor.inspection import Inspection
@@ -72,6 +72,7 @@ engine.SOCKET, replicas.UNITS, required_volumes.FOLDER = str(ROOT / "engine"), R
 resolve.UNLIMITED, resolve.DAEMON_SETTINGS, resolve.CLIENT_SETTINGS = str(ROOT), f"{ROOT}/daemon", f"{ROOT}/client"
 readiness.SETTLE = readiness.CHECK_SECONDS = readiness.CHECK_SECONDS_AT_UPDATE = replicas.SWEEP_SECONDS = 0.1
 readiness.LATE = readiness.SLOW = readiness.OTHER_PORTS = update.HANDOVER_SECONDS = update.SPARE_SECONDS = 0.3
+logs.JOURNAL = str(ROOT / "journal")
 replica.HEARTBEAT = update.EXTEND_SECONDS = 0.1
 calls._send_as = lambda _pid, _address, text: note(text)  # only root may speak for another process
 asyncio.run(main())
