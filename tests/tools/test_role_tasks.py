@@ -106,6 +106,29 @@ def test_hosts_let_in_one_that_joins_before_it_needs_them() -> None:
     assert order.index("admit") < order.index("firewall") < order.index("bootstrap_mode")
 
 
+def test_a_member_that_joins_by_itself_tries_no_ports(tmp_path: Path) -> None:
+    """The other hosts do not answer then, and the next one to join has no etcd yet."""
+    tasks = Path(shutil.copytree(ROOT / "roles/etcd/tasks", tmp_path / "tasks"))
+    for name in ("plan.yml", "install.yml"):
+        (tasks / name).write_text("[]")
+    main = tasks / "main.yml"
+    main.write_text(main.read_text().replace("flotilla.cluster.host_service", "service_stub"))
+    (tmp_path / "library").mkdir()
+    (tmp_path / "library/service_stub.py").write_text("#!/usr/bin/python\nprint('{\"pending\": []}')\n")
+    own = {"due": ["ports"], "probe": {"listen": [], "admit": [], "targets": []}}
+    variables = {
+        "__flotilla_plan": {"hosts": {"one": own}, "links": {}, "begun": False},
+        "__etcd_plan": {"unclear": False, "service": {}, "token_left": False},
+    }
+    steps = [
+        {"ansible.builtin.include_tasks": str(main), "vars": {"__etcd_joiner": "one"}},
+        {"ansible.builtin.assert": {"that": "__bootstrap_tried is not defined"}},
+        {"ansible.builtin.include_tasks": str(main)},
+        {"ansible.builtin.assert": {"that": "__bootstrap_tried is defined"}},
+    ]
+    run(tmp_path, steps, vars=variables)
+
+
 def test_every_step_of_site_has_its_task_file() -> None:
     for step in (*SETUP, *FINISH):
         assert (ROOT / (f"roles/{step.role}" if step.role else "playbooks") / f"tasks/{step.tasks}.yml").is_file()

@@ -3,12 +3,15 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Units that roles write: they are started for ever, and have the rights that they need."""
 
+import re
 import subprocess
 from pathlib import Path
 
 import jinja2
 import pytest
 from support import debian
+from support.etcd import free_port
+from support.wait import wait
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 # where it is said in a drop-in, so that a change restarts nothing
@@ -81,3 +84,34 @@ def test_services_have_no_more_rights_than_they_had(name: str, most: int, tmp_pa
     rated = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     held = [line for line in rated.stdout.splitlines() if "✓" not in line]
     assert rated.returncode == 0, "\n".join([*held, rated.stderr])
+
+
+def test_a_fleetd_that_has_crashed_gets_its_sandbox_only_once() -> None:
+    """Each takes seconds of the machine's lease while the kernel is busy with the mounts of containers."""
+    unit = rendered(ROOT / "roles/fleet/templates/fleet.service.j2")
+    commands = re.findall(r"(?m)^Exec(StopPost|Condition|StartPre|Start)=([-@:+!]*)", unit)
+    assert [name for name, prefixes in commands if "+" not in prefixes] == ["Start"]
+
+
+def test_a_member_of_etcd_that_is_cut_off_keeps_its_term(tmp_path: Path) -> None:
+    """With a higher one it would depose the leader at its return. Before 3.5, etcd's default is to raise it."""
+    unit = rendered(ROOT / "roles/etcd/templates/etcd.service.j2")
+    fixed = re.findall(r"(?m)^ +(--[a-z-]+=\w+) \\$", unit)  # the others depend on variables
+    client, own, silent = (f"http://127.0.0.1:{free_port()}" for _port in range(3))
+    command = [
+        *(debian.program("etcd", "etcd-server"), *fixed, "--name=own", f"--data-dir={tmp_path}/data"),
+        *(f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={own}"),
+        *(f"--initial-advertise-peer-urls={own}", f"--initial-cluster=own={own},silent={silent}"),
+        *("--heartbeat-interval=10", "--election-timeout=50", f"--log-outputs={tmp_path}/log"),
+    ]
+
+    def read_terms() -> list[str]:
+        terms = re.findall(r"is starting a new election at term (\d+)", (tmp_path / "log").read_text())
+        return terms if len(terms) >= 3 else []
+
+    with subprocess.Popen(command) as member:
+        try:
+            terms = wait("three elections", 60, read_terms, pause=0.05)
+        finally:
+            member.kill()
+    assert len(set(terms)) == 1
