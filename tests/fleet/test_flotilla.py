@@ -9,6 +9,7 @@ import json
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -28,6 +29,7 @@ from flotilla.common.machine_requests import Image
 from flotilla.common.network import READY, UNHEALTHY, Endpoint, Link
 from flotilla.common.releases import ClusterMachine
 from flotilla.common.unit import actions
+from flotilla.common.unit.faults import NETWORK
 from flotilla.fleetd.agent.failures import MOST_FAILURES
 from flotilla.fleetd.host.systemd import ActiveState
 from flotilla.fleetd.releases import rollout
@@ -321,6 +323,22 @@ def test_a_rollback_cancels_the_release_in_progress(shop: Shop) -> None:
         assert first.wait(SECONDS) == 1
 
 
+def test_a_rollback_outwaits_an_update_that_takes_longer_than_its_release_may(shop: Shop) -> None:
+    def end_updates_late() -> None:
+        shop.cluster.until("deployed", "rolling-back")
+        time.sleep(2)
+        shop.cluster.hold_updates(False)
+
+    shop.up(1)
+    shop.write(2)
+    shop.cluster.hold_updates()
+    with ThreadPoolExecutor(1) as threads:
+        threads.submit(end_updates_late)
+        said = shop.refused("up", "--wait-timeout=1")
+    assert shop.cluster.states() == ["deployed", "rolled-back"], said
+    assert shop.runs(1)
+
+
 def test_a_release_names_digests_and_a_rollback_returns_to_them(shop: Shop) -> None:
     one, two = (Image(f"sha256:{number}", (f"web@sha256:{number * 64}",)) for number in "12")
     shop.cluster.images["web:stable"], shop.cluster.registry["web:stable"] = None, one
@@ -516,6 +534,24 @@ def test_containers_that_answer_only_their_own_machine_are_a_problem(shop: Shop)
     assert "containers of core-b do not answer core-a, although its tunnels do: have ufw" in shop.refused("network")
     shop.write(1, web="ports: ['8080:80']")
     assert "The replicas are up, but the containers of core-b" in shop.refused("up")
+
+
+def test_machines_that_are_known_to_be_cut_off_fail_a_deployment_only_as_a_majority(shop: Shop) -> None:
+    network, machines = shop.cluster.network, shop.cluster.machines
+
+    def cut_off(number: int) -> None:
+        shop.cluster.call(lambda: machines[number].presence.tell_faults({NETWORK: "it is alone"}, "supervisor"))
+        wait("its fault", SECONDS, lambda: shop.cluster.run(shop.cluster.api.machines())[number].faults, pause=0.02)
+
+    network["a"] = replace(network["a"], endpoints=(Endpoint("198.18.1.2", "shop-web"),))
+    network["c"] = replace(network["c"], links=(Link(machines[0].id, "core-a"),))
+    shop.write(1, web="ports: ['8080:80']")
+    assert "The replicas are up, but core-c does not reach core-a" in shop.refused("up")
+    cut_off(2)
+    shop.up(1, web="ports: ['8081:80']")
+    cut_off(1)
+    shop.write(1, web="ports: ['8082:80']")
+    assert "The replicas are up, but core-c does not reach core-a" in shop.refused("up")
 
 
 def test_network_tells_why_a_name_does_not_answer(shop: Shop) -> None:

@@ -99,6 +99,29 @@ def test_a_removal_waits_for_a_task_that_renames_the_volume(play: Play, tmp_path
         assert not removal.result(timeout=30).failure
 
 
+def test_a_removal_ends_a_copy_into_the_volume(play: Play, tmp_path: Path) -> None:
+    """A copy holds the volume's lock, and may take hours."""
+    (data := tmp_path / "shop_data" / "_data").mkdir(parents=True)
+    known = json.dumps([{"Name": "shop_data", "Mountpoint": str(data)}])
+    os.mkfifo(begun := tmp_path / "begun")
+    play("docker", f"case $2 in inspect) echo '{known}' ;; rm) rm -r {data.parent} ;; esac")
+    play("rsync", "")
+    play("systemctl", f'[ "$1" = stop ] && kill "$(cat {tmp_path}/"${{2%.service}}")"')
+    play("systemd-run", f'echo $$ >{tmp_path}/"${{3#--unit=}}"; : >{begun}; exec sleep 10')
+
+    def copy() -> None:
+        with volume_tasks.locked("shop_data"):
+            volume_tasks.rsync("shop_data", "source/", f"{data}/")
+
+    with ThreadPoolExecutor(1) as threads:
+        copying = threads.submit(copy)
+        begun.read_bytes()
+        assert not answer(RemoveVolume("shop_data")).failure
+        with pytest.raises(CtlError, match="cannot copy shop_data"):
+            copying.result()
+    assert not data.parent.exists()
+
+
 async def list_resources(answers: dict[str, object]) -> Resources:
     """Return the resources of a machine whose engine has these answers, by path."""
     engine = Engine()

@@ -4,6 +4,7 @@
 """Questions to a machine by way of a real etcd; the programs that answer are scripts in PATH."""
 
 import asyncio
+import json
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -12,10 +13,15 @@ from support.etcd import EtcdProcess
 
 from flotilla.common.machine_requests import MachineRequest
 from flotilla.etcd import Etcd, EtcdError, op_put
+from flotilla.fleetd.api.applications import Applications
+from flotilla.fleetd.api.guard import Guard
+from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.cluster import remote_exec
 from flotilla.fleetd.cluster.keys import Keys
+from flotilla.fleetd.cluster.model import Machine, encode_machine
 from flotilla.fleetd.cluster.remote_exec import Answer, Executor, Request, RequestError, command, execute, run
 from flotilla.fleetd.runtime.rate_limit import RateLimit
+from flotilla.fleetd.runtime.tasks import cancel_and_wait
 
 ME = "a" * 32
 
@@ -78,6 +84,22 @@ async def test_no_journal_passes_through_etcd(etcd: tuple[Etcd, Keys], monkeypat
     monkeypatch.setattr(remote_exec, "FIRST_ANSWER_SECONDS", 1.0)
     with pytest.raises(EtcdError, match="did not answer"):
         await whole(etcd, Request("journal", "u.service"))
+
+
+async def test_machines_that_are_asked_together_share_no_lease(etcd: tuple[Etcd, Keys]) -> None:
+    """A machine answers under its request's lease. etcd 3.6 refuses that if the lease has keys of another user."""
+    client, keys = etcd
+    machines = [Machine(letter * 32, "192.0.2.1", {}, "boot") for letter in "bc"]
+    await client.txn([], [op_put(keys.presence(one.id), encode_machine(one)) for one in machines])
+    api = Applications(Registry(client, keys), None, Guard(None))
+    asking = asyncio.create_task(api.ask_machines(MachineRequest.of()))
+    try:
+        async with asyncio.timeout(30):
+            while len(requests := (await client.prefix(keys.all("ask"))).kvs) < 2:  # noqa: ASYNC110 (etcd has them)
+                await asyncio.sleep(0.01)
+    finally:
+        await cancel_and_wait(asking)
+    assert len({json.loads(one.value)["lease"] for one in requests}) == 2
 
 
 def test_an_allowance() -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from support.commands import ROOT
 
-from flotilla.fleetd.fence_command import fence, must_fence
+from flotilla.fleetd.fence_command import fence, fence_later, must_fence
 from flotilla.fleetd.main import main
 from flotilla.fleetd.runtime.clock import now
 from flotilla.fleetd.runtime.state_files import StateFiles
@@ -96,6 +96,18 @@ def test_a_crash_is_looked_at_again_when_the_lease_is_over(
     called = (tmp_path / "log").read_text() if (tmp_path / "log").exists() else ""
     assert bool(re.search(r"SERVICE_RESULT=later .* sleep (19|20)\.\d .*--fence$", called, re.M)) == looks_again
     assert bool(called) == looks_again
+
+
+def test_reloads_of_systemd_do_not_put_off_the_later_look(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each starts a timer anew, so on a busy machine one never elapses."""
+    program = tmp_path / "systemd-run"
+    program.write_text('#!/bin/sh\nfor word; do shift; case $word in --on-*) exit ;; --) exec "$@" ;; esac; done\n')
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    begun = time.monotonic()
+    fence_later(0.2, ["touch", str(tmp_path / "looked again")])
+    assert (tmp_path / "looked again").exists()
+    assert time.monotonic() - begun >= 0.2
 
 
 def test_a_unit_is_fenced_although_fleetds_libraries_are_missing(tmp_path: Path) -> None:

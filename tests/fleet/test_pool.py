@@ -1,0 +1,92 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A machine's pool of standby copies in a folder, with btrfs, docker and mount played by scripts."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import socket
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from flotilla.common.machine_requests import PROMOTE, SEND_SNAPSHOT, VolumeTask
+from flotilla.node import pool, snapshot_tasks, storage, volume_tasks
+from flotilla.node.storage import Marker, Storage
+
+PROGRAMS = {
+    "btrfs": """case "$2 $3" in
+        "subvolume snapshot") [ "$4" = -r ] && shift; cp -a "$4" "$5" ;;
+        "subvolume delete") rm -r "$4" ;;
+        "get -ts") echo ro=true ;; esac""",
+    "docker": """for name; do :; done; folder=$MACHINE/volumes/$name
+        case "$1 $2" in
+        "volume inspect") test -d "$folder" || { echo no such volume >&2; exit 1; }
+            printf '[{"Name": "%s", "Mountpoint": "%s/_data"}]' "$name" "$folder" ;;
+        "volume create") mkdir -p "$folder/_data" ;;
+        "volume rm") rm -r "$folder" ;; esac""",
+    "findmnt": 'case $1 in --options=ro) test -e "$MACHINE/read-only" ;; *) echo /dev/loop7 ;; esac',
+    "mountpoint": 'test -e "$MACHINE/mounted"',
+    "umount": 'rm "$MACHINE/mounted" "$MACHINE/read-only"',
+    # btrfs refuses a device that it still has elsewhere as read-only
+    "mount": '! grep -qs "/live-1/.* /dev/loop7 " "$MACHINE"/proc/*/mountinfo && touch "$MACHINE/mounted"',
+    **dict.fromkeys(("systemctl", "sync"), ""),
+}
+
+
+@pytest.fixture(autouse=True)
+def _machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, script in PROGRAMS.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
+        (tmp_path / name).chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    monkeypatch.setenv("MACHINE", str(tmp_path))
+    for name in ("POOL", "UNIT", "_IMAGE_LINK"):
+        monkeypatch.setattr(pool, name, tmp_path / name.lower())
+    monkeypatch.setattr(pool, "_is_there", lambda: True)
+    monkeypatch.setattr(storage, "FOLDER_MARKERS", tmp_path / "markers")
+    monkeypatch.setattr(volume_tasks, "STATE", tmp_path / "state")
+    monkeypatch.setattr(snapshot_tasks, "has_engine_fault", lambda: False)
+    monkeypatch.setattr(snapshot_tasks, "mesh_address", lambda: "127.0.0.1")
+    pool.POOL.mkdir()
+
+
+@pytest.mark.parametrize("is_in_use", [False, True])
+def test_a_read_only_pool_is_mounted_anew_unless_a_container_uses_it(tmp_path: Path, is_in_use: bool) -> None:
+    """Unmounted it would be no fault of its machine any more, and the application would stay there."""
+    for name in ("image", "mounted", "read-only"):
+        (tmp_path / name).touch()
+    for pid, root in {1: "/", 2: "/shop/live-1/shop_data" if is_in_use else "/"}.items():
+        (process := tmp_path / f"proc/{pid}").mkdir(parents=True)
+        (process / "mountinfo").write_text(f"90 30 0:55 {root} /data rw - btrfs /dev/loop7 ro\n")
+    pool._make(tmp_path / "image")
+    for command in re.findall(r"(?m)^ExecStart=(/.*)", pool.UNIT.read_text()):
+        subprocess.run(["sh", "-c", command.replace(" /proc/", f" {tmp_path}/proc/")], check=False, timeout=30)
+    assert (tmp_path / "mounted").exists()
+    assert (tmp_path / "read-only").exists() == is_in_use
+
+
+def test_the_machine_that_a_volume_has_left_takes_it_back_from_its_last_copy() -> None:
+    def receive() -> None:
+        with contextlib.closing(listener.accept()[0]) as connection:
+            snapshot_tasks._hear(connection)
+            snapshot_tasks._say(connection, snapshots=[], room=2**30)
+
+    (folder := pool.folder_of("shop") / "live-1/shop_data").mkdir(parents=True)
+    (folder / "rows").write_text("1 2")
+    (volume := Storage("shop_data")).create()
+    volume.link(folder)
+    volume.mark(Marker(1))
+    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor(1) as threads:
+        listener.settimeout(30)
+        threads.submit(receive)
+        task = VolumeTask(SEND_SNAPSHOT, "shop", 0, "move", *listener.getsockname(), snapshot="1-a", final=True)
+        snapshot_tasks.send_snapshot(replace(task, volumes={"shop_data": 1}))
+    volume.remove()
+    snapshot_tasks.promote(VolumeTask(PROMOTE, "shop", token="failover", volumes={"shop_data": 3}, snapshot="1-a"))
+    assert (Storage("shop_data").folder / "rows").read_text() == "1 2"
