@@ -15,7 +15,6 @@ import os
 import shutil
 import socketserver
 import subprocess
-import sys
 import threading
 import time
 from http.server import BaseHTTPRequestHandler
@@ -26,6 +25,7 @@ from urllib.parse import parse_qsl, urlsplit
 from flotilla.spec.container import ContainerConfig
 from flotilla.spec.replica import ReplicaSpec
 from support.commands import ROOT
+from support.played_supervisor import Supervisor
 from support.wait import wait
 
 UNIT = "web@1.service"
@@ -66,24 +66,24 @@ class Machine(socketserver.ThreadingUnixStreamServer):
             (root / name).write_text(text)
         (root / "run").mkdir()
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
-        self.supervisor = self._spawn(sys.executable, "-m", "support.played_supervisor", str(root))
+        self.supervisor = Supervisor(root)
 
     def __exit__(self, *_exception: object) -> None:
-        for process in self._processes:
+        for process in (*self._processes, self.supervisor):
             process.kill()
             process.wait()
         self.shutdown()
         self.server_close()
 
     def _spawn(self, *words: str) -> subprocess.Popen[bytes]:
-        variables = {"PYTHONPATH": f"{ROOT}/src:{ROOT}/tests", "INVOCATION_ID": str(next(self._numbers))}
+        variables = {"INVOCATION_ID": str(next(self._numbers))}
         self._processes.append(subprocess.Popen(words, env={**os.environ, **variables}))
         return self._processes[-1]
 
     def restart_supervisor(self) -> None:
         self.supervisor.kill()
         self.supervisor.wait()
-        self.supervisor = self._spawn(*self.supervisor.args)
+        self.supervisor = Supervisor(self.root)
 
     def call(self, action: str, *words: str) -> subprocess.Popen[bytes]:
         """Run the unit's script."""

@@ -1,10 +1,11 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The supervisor's replicas as a process in a folder, with a network that only takes notes: FOLDER is its argument."""
+"""The supervisor's replicas as a process in a folder, with a network that only takes notes."""
 
 import asyncio
-import sys
+from multiprocessing import set_forkserver_preload
+from multiprocessing.context import ForkServerProcess
 from pathlib import Path
 
 from flotilla.common.network import NetworkService, NetworkSettings
@@ -16,7 +17,7 @@ from flotilla.supervisor.containers import Containers
 from flotilla.supervisor.factory import Factory
 from flotilla.supervisor.inspection import Inspection
 
-ROOT = Path(sys.argv[1])
+ROOT: Path
 
 
 def note(text: str) -> None:
@@ -67,12 +68,26 @@ async def main() -> None:
     await asyncio.gather(containers.follow(), replicas.Replicas(factory, "here", read_placement).run())
 
 
-host.STATE, host.PROCESSES, host.ROOT, host.run_outside = ROOT / "run", ROOT / "proc", "", run_outside
-engine.SOCKET, replicas.UNITS, required_volumes.FOLDER = str(ROOT / "engine"), ROOT / "units", str(ROOT / "required")
-resolve.UNLIMITED, resolve.DAEMON_SETTINGS, resolve.CLIENT_SETTINGS = str(ROOT), f"{ROOT}/daemon", f"{ROOT}/client"
-readiness.SETTLE = readiness.CHECK_SECONDS = readiness.CHECK_SECONDS_AT_UPDATE = replicas.SWEEP_SECONDS = 0.1
-readiness.LATE = readiness.SLOW = readiness.OTHER_PORTS = update.HANDOVER_SECONDS = update.SPARE_SECONDS = 0.3
-logs.JOURNAL = str(ROOT / "journal")
-replica.HEARTBEAT = update.EXTEND_SECONDS = 0.1
-calls._send_as = lambda _pid, _address, text: note(text)  # only root may speak for another process
-asyncio.run(main())
+class Supervisor(ForkServerProcess):
+    """It is forked from a process that has imported this module, which takes longer than most tests."""
+
+    wait = ForkServerProcess.join
+
+    def __init__(self, root: Path) -> None:
+        super().__init__(target=_run, args=(root,))
+        set_forkserver_preload(["__main__", __name__])
+        self.start()
+
+
+def _run(root: Path) -> None:
+    global ROOT
+    ROOT = root
+    host.STATE, host.PROCESSES, host.ROOT, host.run_outside = ROOT / "run", ROOT / "proc", "", run_outside
+    engine.SOCKET, replicas.UNITS, required_volumes.FOLDER = f"{ROOT}/engine", ROOT / "units", f"{ROOT}/required"
+    resolve.UNLIMITED, resolve.DAEMON_SETTINGS, resolve.CLIENT_SETTINGS = str(ROOT), f"{ROOT}/daemon", f"{ROOT}/client"
+    readiness.SETTLE = readiness.CHECK_SECONDS = readiness.CHECK_SECONDS_AT_UPDATE = replicas.SWEEP_SECONDS = 0.1
+    readiness.LATE = readiness.SLOW = readiness.OTHER_PORTS = update.HANDOVER_SECONDS = update.SPARE_SECONDS = 0.3
+    logs.JOURNAL = str(ROOT / "journal")
+    replica.HEARTBEAT = update.EXTEND_SECONDS = 0.1
+    calls._send_as = lambda _pid, _address, text: note(text)  # only root may speak for another process
+    asyncio.run(main())

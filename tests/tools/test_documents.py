@@ -103,9 +103,14 @@ def test_playbooks_are_there(document: str) -> None:
     assert names <= PLAYBOOKS
 
 
-def test_variables_are_known(document: str) -> None:
+@pytest.fixture(scope="module")
+def known() -> set[str]:
+    """The words of all playbooks and roles."""
     sources = [*ROOT.glob("playbooks/**/*.yml"), *ROOT.glob("roles/*/*/*.yml"), *ROOT.glob("vagrant/*.yml")]
-    known = set(re.findall(r"\w+", "\n".join(path.read_text() for path in sources)))
+    return set(re.findall(r"\w+", "\n".join(path.read_text() for path in sources)))
+
+
+def test_variables_are_known(document: str, known: set[str]) -> None:
     assert set(re.findall(r"-e '?([a-z]\w*)=", code(document))) <= known
 
 
