@@ -10,6 +10,7 @@ import typing as t
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._host_service import access as host_access
@@ -285,7 +286,8 @@ async def test_a_fleet_of_users_lives_through_authentication_and_a_restart_of_et
 
     await wait_async("machines are present", 20, lambda: all(machine.presence.lease for machine in machines))
     await run("before.service")
-    result = await asyncio.to_thread(run_module, "etcd_auth", endpoints=[server.url], **wanted())
+    with mock.patch("signal.signal"):  # a module sets a handler, which only the main thread may
+        result = await asyncio.to_thread(run_module, "etcd_auth", endpoints=[server.url], **wanted())
     assert "msg" not in result, result["msg"]
     await run("after.service")
     lease = machines[1].presence.lease

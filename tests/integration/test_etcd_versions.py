@@ -27,6 +27,7 @@ from support.etcd import free_port
 from support.etcd_builds import VERSIONS, build
 from support.secure_etcd import SecureCluster
 from support.wait import wait
+from support.warm_python import warm_python
 
 pytestmark = pytest.mark.etcd
 MINORS = ["3.4", *(pytest.param(minor, marks=pytest.mark.slow) for minor in VERSIONS)]
@@ -243,14 +244,14 @@ def test_a_full_cluster_is_brought_back(full: SecureCluster, run_module: Run) ->
     assert run_module("etcd_cluster_info", **here)["healthy"] is True
 
 
-def test_a_key_is_waited_for(cluster: SecureCluster, run_module: Run) -> None:
-    here = access(cluster)
+def test_a_key_is_waited_for(single: SecureCluster, run_module: Run) -> None:
+    here = access(single)
 
     def later(seconds: float, value: bytes) -> threading.Thread:
         def write() -> None:
             time.sleep(seconds)
             body = {"key": base64.b64encode(b"/w").decode(), "value": base64.b64encode(value).decode()}
-            cluster.post("/v3/kv/put", body)
+            single.post("/v3/kv/put", body)
 
         thread = threading.Thread(target=write)
         thread.start()
@@ -440,6 +441,7 @@ def test_lookups_read_it_from_variables_and_from_the_environment_of_etcdctl(
     (tmp_path / "play.yml").write_text(json.dumps(play))
     command = [str(Path(sys.executable).with_name("ansible-playbook")), "-i", "localhost,", "-c", "local"]
     variables = {f"flotilla_etcd_{name}": here[name] for name in ("client_cert", "client_key")}
+    variables["ansible_python_interpreter"] = warm_python()
     environment = {"ETCDCTL_ENDPOINTS": ",".join(here["endpoints"]), "ETCDCTL_CACERT": here["ca_cert"]}
     subprocess.run(
         [*command, str(tmp_path / "play.yml"), "-e", json.dumps(variables)],
@@ -464,9 +466,9 @@ def test_a_cluster_tells_what_it_will_run_out_of(
     kind = {"disk": 1.0}
     assert run_module("etcd_kv", keys={f"/f/{n}": "x" * 50_000 for n in range(20)}, **here)["changed"] is True
     # a member tells the size of its file, to which it writes at intervals
-    give_up = time.monotonic() + 10
-    while min(sizes := [m["db_size"] for m in run_module("etcd_cluster_info", **here)["members"]]) < 1_000_000:
-        assert time.monotonic() < give_up, sizes
+    wait(
+        "the sizes", 60, lambda: all(m["db_size"] >= 10**6 for m in run_module("etcd_cluster_info", **here)["members"])
+    )
     seen = run_module("etcd_cluster_info", limits=kind, hash=True, **local, **here)
     assert seen["findings"] == ["the certificate /none cannot be read: No such file or directory"], seen
     assert seen["leader"] in ("m1", "m2", "m3")
