@@ -147,3 +147,14 @@ def test_a_subvolume_goes_with_volumes_that_are_removed_at_once(
     with ThreadPoolExecutor(len(folders)) as threads:
         list(threads.map(pool.remove_data, folders))
     assert [*(tmp_path / "shop").iterdir()] == []
+
+
+def test_a_subvolume_goes_with_a_last_volume_whose_folder_was_wiped(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (other := tmp_path / "live-1/other").mkdir(parents=True)
+    monkeypatch.setattr(pool, "delete", shutil.rmtree)
+    pool.remove_data(other.with_name("wiped"))
+    other.rmdir()
+    pool.remove_data(other)
+    assert [*tmp_path.iterdir()] == []

@@ -249,7 +249,7 @@ def remove_data(folder: Path) -> None:
     lock = os.open(folder.parent, os.O_RDONLY)
     try:
         fcntl.flock(lock, fcntl.LOCK_EX)  # of several that go at the same time, none would be the last
-        if [*folder.parent.glob("*")] == [folder]:
+        if {*folder.parent.glob("*")} <= {folder}:  # somebody may have wiped it
             delete(folder.parent)
         elif folder.exists():
             shutil.rmtree(folder)
