@@ -37,9 +37,9 @@ def runs_on(shop: Shop) -> str:
     return shop.cluster.call(lambda: "".join(one.id[0] for one in machines if UNIT in one.systemd.active))
 
 
-def write(shop: Shop, ours: str = "{standby: 10s}") -> None:
+def write(shop: Shop, ours: str = "{standby: 10s}", more: str = "") -> None:
     (shop.folder / "compose.yaml").write_text(
-        f"name: shop\nservices:\n  {DB}\nvolumes: {{data: }}\nx-flotilla: {{db: {ours}}}\n"
+        f"name: shop\nservices: {{{DB}, {more}}}\nvolumes: {{data: }}\nx-flotilla: {{db: {ours}}}\n"
     )
 
 
@@ -235,6 +235,42 @@ def test_the_copy_outlives_down_and_goes_with_its_volume(shop: Shop, second: str
     assert "shop_data.standby" in shop.ok("volume", "ls")
     assert f"its standby copy on core-{second} goes too" in shop.ok("volume", "rm", "--yes", "shop_data")
     wait("no snapshots", SECONDS, lambda: not shop.cluster.snapshots, pause=0.05)
+
+
+def test_an_application_that_is_down_gets_lost_data_back_by_the_advised_command(shop: Shop, second: str) -> None:
+    shop.ok("down")
+    shop.cluster.run(shop.cluster.machines[0].die())
+    wait("the loss of the machine", SECONDS, lambda: not status(shop).present, pause=0.05)
+    assert "'flotilla -p shop restore'" in shop.refused("up")
+    assert "the standby copy of" in shop.ok("-p", "shop", "restore", "--yes")
+    shop.ok("up")
+    assert second in runs_on(shop)
+
+
+def test_a_failover_repeats_a_migration_that_the_copy_lacks(shop: Shop) -> None:
+    def write_version(version: int) -> None:
+        web = "web: {image: web, depends_on: {migrate: {condition: service_completed_successfully}}}"
+        migrate = f"migrate: {{image: 'migrate:{version}', volumes: ['data:/data']}}"
+        write(shop, "{standby: 1h}", f"{migrate}, {web}")
+
+    cluster, unit = shop.cluster, "shop-migrate.service"
+    cluster.volumes["a"] = {"shop_data"}
+    write_version(1)
+    shop.ok("up")
+    first = status(shop).standby
+    write_version(2)
+    shop.ok("up")
+    assert status(shop).standby.time > first.time, "a copy follows each release"
+    cluster.failures |= {(letter, "receive-snapshot", False): "has no room" for letter in "bc"}
+    write_version(3)
+    assert "its standby copy fails" in shop.refused("up")
+    assert shop.starts(unit) == 3
+    cluster.run(cluster.machines[0].die())
+    (machine,) = (one for one in cluster.machines if one.id[0] == first.host[-1])
+    wait("the migration on the standby", SECONDS, lambda: machine.systemd.starts[unit], pause=0.05)
+    cluster.failures.clear()
+    shop.ok("up")
+    assert machine.systemd.starts[unit] == 1
 
 
 def test_the_last_copy_of_lost_data_is_set_aside_before_it_is_replaced(shop: Shop, second: str) -> None:

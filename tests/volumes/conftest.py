@@ -4,5 +4,9 @@
 
 """The fixtures of the tests of volumes."""
 
+import pytest
 from support.backup_server import server  # noqa: F401
-from support.shop_with_data import lab, shop  # noqa: F401
+from support.shared import shared
+from support.shop_with_data import make_hosts, shop  # noqa: F401
+
+lab = shared(make_hosts, pytest.Session)

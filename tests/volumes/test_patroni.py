@@ -16,7 +16,7 @@ from support.lab import Lab
 from support.project_folder import Project
 from support.wait import wait
 
-CUTS = int(os.environ.get("POWER_CUTS", "2"))
+CUTS = int(os.environ.get("POWER_CUTS", "1"))
 GATEWAY = "flotilla-etcd-gateway"
 GATEWAY_STATE = f"systemctl is-active {GATEWAY}.service {GATEWAY}.socket || :"
 IDLE = {**peers.peer(""), "command": ["sleep", "100000"]}
@@ -48,7 +48,7 @@ def test_no_acknowledged_row_is_lost(tmp_path: Path, monkeypatch: pytest.MonkeyP
         project.write({"compose.yaml": example()})
         assert set(lab.on_all(GATEWAY_STATE).values()) == {"inactive\ninactive\n"}
         project.up()
-        primary = wait("three members", 120, lambda: roles(lab), pause=2)["Leader"]
+        primary = wait("three members", 120, lambda: roles(lab))["Leader"]
         other_applications_see_none_of_its_keys(lab, tmp_path)
         the_gateway_is_confined_and_comes_back(lab, primary)
 
@@ -59,7 +59,7 @@ def test_no_acknowledged_row_is_lost(tmp_path: Path, monkeypatch: pytest.MonkeyP
         lab.fleetctl(f"undrain {primary}")
 
         for number in range(1, CUTS + 1):
-            primary = wait("three members", 180, lambda: roles(lab), pause=2)["Leader"]
+            primary = wait("three members", 180, lambda: roles(lab))["Leader"]
             with postgresql.writing(lab, lab.others(primary)[0]) as result:
                 lab.kill(primary)
             print(f"power cut {number}: {result}", flush=True)

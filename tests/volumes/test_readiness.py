@@ -16,6 +16,7 @@ from support.lab import Lab
 from support.shop_with_data import IDLE, Shop
 from support.wait import wait
 
+from flotilla.common.layout import RUNTIME
 from flotilla.node.inventory import LEAST_FREE
 
 DB = {**IDLE, "volumes": ["data:/data"]}
@@ -26,31 +27,27 @@ POOL = "/var/lib/flotilla/pool"
 def deploy(shop: Shop, interval: str = "1h", **services: Any) -> tuple[str, str]:
     """Return the hosts of the data and of their standby, which has the row "first"."""
     shop.deploy({"db": DB, **services})
-    shop.sh("db", "echo first >/data/rows")
+    shop.in_volume(shop.host(), "echo first >rows")
     shop.describe({"db": DB, **services}, db={"standby": interval})
     shop.up()
     return shop.host(), shop.await_standby()
 
 
 def read_rows(shop: Shop, host: str) -> list[str]:
-    wait(f"the service on {host}", 180, lambda: shop.lab.active(UNIT) == [host], pause=1)
+    wait(f"the service on {host}", 180, lambda: shop.lab.active(UNIT) == [host], pause=0.5)
     return shop.lab.on(host, "docker exec shop-db-1 cat /data/rows").split()
 
 
 def await_error(shop: Shop, text: str) -> dict[str, Any]:
-    return wait(text, 60, lambda: text in (row := shop.volumes()["shop_data"])["error"] and row, pause=3)
+    return wait(text, 60, lambda: text in (row := shop.records()["shop_data"])["error"] and row, pause=0.5)
 
 
-def pair_with(lab: Lab, *hosts: str) -> dict[str, Any]:
-    """Return the keys that keep a service on these hosts."""
-    for host in lab.hosts:
-        lab.fleetctl(f"metadata --no-block {host} pair={'yes' if host in hosts else 'no'}")
-    return {"deploy": {"placement": {"constraints": ["node.labels.pair == yes"]}}}
-
-
-def test_a_failover_finds_its_image_and_its_name_free_and_keeps_what_was_there(shop: Shop, lab: Lab) -> None:
+def test_what_a_standby_lacks_is_shown_or_repaired_and_what_it_has_is_kept(shop: Shop, lab: Lab) -> None:
+    lab.on_all("mkdir -p /srv/shop/media")
     shop.write({"Dockerfile": "FROM flotilla/busybox:1\nENV BUILT=1\n"})
-    first, standby = deploy(shop, db={**{key: DB[key] for key in DB.keys() - {"image"}}, "build": "."})
+    db = {**DB, "build": ".", "volumes": ["data:/data", "/srv/shop/media:/media:ro"], **shop.keep_to(*lab.hosts[1:])}
+    del db["image"]
+    first, standby = deploy(shop, db=db)
     listing = "docker image ls --quiet --filter=reference='*shop-db' --filter=reference='*/*shop-db' | sort -u"
     for host in lab.others(first):
         wait("the image", 60, lambda host=host: lab.on(host, listing))
@@ -59,19 +56,6 @@ def test_a_failover_finds_its_image_and_its_name_free_and_keeps_what_was_there(s
     assert [(one["machine"], one["name"]) for one in shop.rows() if one["kind"] == "unmanaged"] == [
         (standby, "shop_data")
     ]
-    wait("the image's return", 60, lambda: lab.on(standby, listing), pause=2)
-    assert shop.await_standby() == standby
-    lab.kill(first)
-    assert read_rows(shop, standby) == ["first"]
-    assert shop.in_volume(standby, "cat rows", *shop.list_aside()) == "foreign\n"
-    assert not await_error(shop, "would have no quorum")["standby"]
-
-
-def test_what_a_standby_lacks_is_shown_within_a_minute_or_repaired(shop: Shop, lab: Lab) -> None:
-    lab.on_all("mkdir -p /srv/shop/media")
-    first, standby = deploy(
-        shop, db={**DB, "volumes": ["data:/data", "/srv/shop/media:/media:ro"], **pair_with(lab, *lab.hosts[1:])}
-    )
     for damage, text, repair in (
         ("rmdir /srv/shop/media", "lacks /srv/shop/media", "mkdir /srv/shop/media"),
         ("docker create --name=shop-db-1 flotilla/busybox:1 true", "the container shop-db-1", "docker rm shop-db-1"),
@@ -79,65 +63,38 @@ def test_what_a_standby_lacks_is_shown_within_a_minute_or_repaired(shop: Shop, l
         lab.on(standby, damage)
         assert not await_error(shop, text)["standby"]
         lab.on(standby, repair)
-    shop.await_standby()
-    pair_with(lab, first)
-    assert not await_error(shop, "lacks metadata pair=yes")["standby"]
-    pair_with(lab, first, standby)
     lab.on(standby, f"btrfs subvolume delete {POOL}/shop/snapshot-*/")
-    wait("a new copy", 60, lambda: lab.on(standby, f"cat {POOL}/shop/snapshot-*/shop_data/rows") == "first\n", pause=2)
+    assert shop.await_standby() == standby
+    assert lab.on(standby, f"cat {POOL}/shop/snapshot-*/shop_data/rows") == "first\n"
+    assert lab.on(standby, listing), "the image is back"
+    shop.keep_to(first)
+    assert not await_error(shop, "lacks metadata chosen=yes")["standby"]
+    shop.keep_to(first, standby)
     shop.await_standby()
     lab.kill(first)
     assert read_rows(shop, standby) == ["first"]
+    assert shop.in_volume(standby, "cat rows", *shop.await_aside()) == "foreign\n"
 
 
-def test_a_migration_that_the_copy_lacks_runs_again(shop: Shop, lab: Lab) -> None:
-    def list_services(version: int) -> dict[str, Any]:
-        web = {**IDLE, "depends_on": {"migrate": {"condition": "service_completed_successfully"}}}
-        return {
-            "db": {**DB, **limits},
-            "migrate": {**DB, "command": f"sh -c 'echo {version} >>/data/rows'"},
-            "web": web,
-        }
-
-    limits = pair_with(lab, *lab.hosts[:2])
-    first, standby = deploy(shop, **list_services(1))
-    shop.describe(list_services(2), db={"standby": "1h"})
-    shop.up()
-    shop.flotilla("volume", "cp", "shop_data.standby:", "copy")
-    had = (shop.folder / "copy/rows").read_text().split()
-    assert had[-1] == "2", "a copy follows each release"
-    lab.on(first, f"chattr +i {POOL}/shop")  # no snapshot can be made
-    try:
-        shop.describe(list_services(3), db={"standby": "1h"})
-        assert "its standby copy fails" in shop.up(fails=True)
-        lab.kill(first)
-        wait("the migration", 180, lambda: read_rows(shop, standby) == [*had, "3"], pause=2)
-    finally:
-        lab.revive()
-        lab.on(first, f"chattr -i {POOL}/shop")
-    shop.up()
-    assert read_rows(shop, standby) == [*had, "3"]
-
-
-def test_the_copy_outlives_down_and_no_hint_removes_it(shop: Shop, lab: Lab) -> None:
+def test_the_copy_outlives_down_and_no_hint_removes_it(shop: Shop) -> None:
     first, standby = deploy(shop)
     assert "needs this copy" in shop.flotilla("volume", "rm", "--yes", "shop_data.standby", fails=True)
     assert "shop_data.standby" in shop.flotilla("down", "--volumes", fails=True), "it lists all that goes, and asks"
     shop.flotilla("down")
-    lab.kill(first)
-    wait("the loss of the machine", 60, lambda: not shop.volumes()["shop_data"]["present"], pause=1)
-    shop.follow(shop.up(fails=True), "restore", "--yes")
+    shop.flotilla("volume", "cp", "shop_data.standby:", "copy")
+    assert (shop.folder / "copy/rows").read_text() == "first\n"
+    shop.in_volume(first, 'rm -r "$(pwd -P)"')
+    assert shop.count_changes("restore", application="shop") == [1, 1, 0]
     shop.up()
     assert read_rows(shop, standby) == ["first"]
-    lab.revive()
-    shop.flotilla("volume", "rm", "--yes", *wait("the old data", 120, shop.list_aside, pause=2))
 
     shop.flotilla("down")
+    earlier = shop.list_aside()
     shop.in_volume(standby, 'rm -r "$(pwd -P)"')
     assert "is kept" in shop.follow(shop.flotilla("volume", "ls"), "volume rm", "--yes")
     shop.up()
     assert shop.sh("db", "ls /data") == ""
-    shop.flotilla("restore", "--yes", "--from", *wait("the last copy", 90, shop.list_aside, pause=2))
+    shop.flotilla("restore", "--yes", "--from", shop.await_aside(len(earlier) + 1)[-1])
     assert shop.sh("db", "cat /data/rows") == "first"
 
 
@@ -155,20 +112,18 @@ def test_volumes_are_found_after_etcd_has_gone_back(shop: Shop, lab: Lab) -> Non
     assert "later_data" in later.volumes()
     later.up()
     assert [one.sh("db", "cat /data/rows") for one in (shop, plain, later)] == ["moved"] * 3
-    standby = shop.await_standby()
-    lab.kill(shop.host())
-    assert read_rows(shop, standby) == ["moved"]
+    assert lab.on(shop.await_standby(), f"cat $(ls -d {POOL}/shop/snapshot-*/ | tail -n 1)shop_data/rows") == "moved\n"
 
 
 def test_a_disk_that_hangs_does_not_use_up_the_standby(shop: Shop, lab: Lab) -> None:
     first, standby = deploy(shop, "10s")
     lab.on(first, f"systemd-run --quiet --on-active=400 fsfreeze --unfreeze {POOL}; fsfreeze --freeze {POOL}")
     try:
-        wait("the failover", 300, lambda: lab.on(standby, "docker ps --quiet --filter=name=shop-db-1"), pause=3)
+        wait("the failover", 300, lambda: standby in lab.active(UNIT, standby), pause=1)
     finally:
         lab.on(first, f"fsfreeze --unfreeze {POOL}")
     assert read_rows(shop, standby) == ["first"]
-    wait("the old data", 180, shop.list_aside, pause=3)
+    shop.await_aside()
 
 
 @contextlib.contextmanager
@@ -182,11 +137,14 @@ def limit_pool(lab: Lab, host: str, megabytes: int) -> Iterator[None]:
         lab.on(host, f"rm -f {POOL}/filler; btrfs filesystem resize max {POOL}")
 
 
-def test_a_copy_does_not_fill_its_machine_and_deleted_data_give_space_back(shop: Shop, lab: Lab) -> None:
+def test_no_copy_or_clone_fills_its_machine_and_deleted_data_give_space_back(shop: Shop, lab: Lab) -> None:
     def measure_files() -> list[int]:
         return [int(lab.on(host, "du -m /var/lib/docker/flotilla-pool.img").split()[0]) for host in hosts]
 
-    _first, standby = hosts = deploy(shop, "10s", db={**DB, **pair_with(lab, *lab.hosts[:2])})
+    first, standby = hosts = deploy(shop, "10s", db={**DB, **shop.keep_to(*lab.hosts[:2])})
+    with limit_pool(lab, first, 200):
+        assert int(lab.on(first, f"df -m --output=avail {POOL}").split()[-1]) < 256
+        assert "make room" in Shop(lab, shop.folder, "preview").up("--clone=shop", fails=True)
     with limit_pool(lab, standby, 700):
         shop.sh("db", "head -c 34m /dev/urandom >/data/kept; head -c 300m /dev/zero >/data/dump")
         wait("the copy", 90, lambda: min(measure_files()) > 330, pause=2)
@@ -196,22 +154,10 @@ def test_a_copy_does_not_fill_its_machine_and_deleted_data_give_space_back(shop:
         assert int(lab.on(standby, f"df -B1 --output=avail {POOL}").split()[-1]) >= LEAST_FREE
         shop.sh("db", "rm /data/dump")
     deleted = time.monotonic()
-    wait("the space", 600, lambda: max(measure_files()) <= 2 * 34, pause=10)
+
+    def is_given_back() -> bool:
+        lab.on_all(f"rm -f {RUNTIME}/pool-trimmed")  # as if two minutes had passed since the last look
+        return max(measure_files()) <= 2 * 34
+
+    wait("the space", 600, is_given_back, pause=5)
     print(f"pool files {time.monotonic() - deleted:.0f} s after the deletion: {measure_files()} MiB for 34 MiB of data")
-
-
-def test_a_clone_is_refused_in_a_full_pool(shop: Shop, lab: Lab) -> None:
-    first, _standby = deploy(shop)
-    with limit_pool(lab, first, 200):
-        assert int(lab.on(first, f"df -m --output=avail {POOL}").split()[-1]) < 256
-        assert "make room" in Shop(lab, shop.folder, "preview").up("--clone=shop", fails=True)
-    assert read_rows(shop, first) == ["first"]
-
-
-def test_the_module_restores_lost_data_of_an_application_that_is_down(shop: Shop) -> None:
-    first, standby = deploy(shop)
-    shop.flotilla("down")
-    shop.in_volume(first, 'rm -r "$(pwd -P)"')
-    assert shop.count_changes("restore", application="shop") == [1, 1, 0]
-    shop.up()
-    assert read_rows(shop, standby) == ["first"]

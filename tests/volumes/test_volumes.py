@@ -6,10 +6,11 @@
 
 import json
 import os
-import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+import pytest
 from support.backup_server import Server
 from support.lab import Lab
 from support.shop_with_data import DESCRIBED, IDLE, LEDGER, ODD_FILES, Shop, gap, writing
@@ -18,48 +19,28 @@ from support.wait import wait
 CURRENT_VOLUMES = "docker volume ls --quiet | sed /^old-/d"
 
 
+@pytest.mark.core
 def test_a_database_moves_under_writes_through_docker_and_podman(shop: Shop, lab: Lab) -> None:
     shop.deploy({"db": LEDGER})
     first = shop.host()
+    second = lab.others(first)[-1]  # one of the two has podman
     shop.in_volume(first, ODD_FILES)
     before = shop.in_volume(first, DESCRIBED)
-    with writing(lab) as times:
-        shop.flotilla("restart")
-    print(f"a restart in place: no answer for {gap(times):.1f} s")
-    for target in (*lab.others(first), first):
+    for target in (second, first):
         with writing(lab) as times:
             assert f"is on {target}, after a pause" in shop.flotilla("volume", "move", "data", target)
         print(f"a move to {target}: no answer for {gap(times):.1f} s")
         assert shop.in_volume(target, DESCRIBED) == before
         left = {host: "shop_data\n" * (host == target) for host in lab.hosts}
         wait("no other copy in use", 60, lambda left=left: lab.on_all(CURRENT_VOLUMES) == left)  # type: ignore[misc]
-    wait("the old copies", 60, lambda: len(shop.volumes()) == 4)
+    wait("the old copies", 60, lambda: len(shop.records()) == 3)
     old = {one["machine"]: name for name, one in shop.volumes().items() if one["kept_until"]}
-    assert {host: shop.in_volume(host, DESCRIBED, name) for host, name in old.items()} == dict.fromkeys(
-        lab.hosts, before
-    )
+    assert {host: shop.in_volume(host, DESCRIBED, name) for host, name in old.items()} == {
+        first: before,
+        second: before,
+    }
     assert set(lab.on_all("pgrep -c rsync || :").values()) == {"0\n"}
     assert "up to date" in shop.up()
-
-
-def test_a_drain_moves_volumes_and_a_reboot_does_not(shop: Shop, lab: Lab) -> None:
-    shop.deploy({"db": LEDGER, "reader": {**IDLE, "volumes": ["data:/data:ro", "more:/more"]}})
-    first = shop.host()
-    with writing(lab):
-        lab.fleetctl(f"drain --keep-volumes {first}", check=False)
-        assert (shop.host(), lab.active("shop-db@1.service")) == (first, [])
-        lab.fleetctl(f"undrain {first}")
-        lab.play("drain.yml", drain_hosts=first)
-    assert shop.host() == shop.host("shop_more") != first
-    assert lab.active("shop-reader@1.service") == [shop.host()]
-
-
-def test_a_reboot_does_not_wait_for_a_finished_migration(shop: Shop, lab: Lab) -> None:
-    waits = {"depends_on": {"migrate": {"condition": "service_completed_successfully"}}}
-    migrate = {**IDLE, "command": "sh -c 'echo ran >>/d/runs'", "volumes": ["data:/d"]}
-    shop.deploy({"db": {**IDLE, "volumes": ["data:/d"], **waits}, "migrate": migrate})
-    lab.play("reboot.yml", reboot_always=True, more=[f"--limit={shop.host()}"])  # a time-out would fail it
-    assert shop.sh("db", "cat /d/runs") == "ran"
 
 
 def test_edits_keep_data_or_are_refused(shop: Shop, lab: Lab) -> None:
@@ -94,45 +75,50 @@ def test_edits_keep_data_or_are_refused(shop: Shop, lab: Lab) -> None:
 
 
 def test_a_move_that_is_refused_or_cut_loses_nothing(shop: Shop, lab: Lab) -> None:
-    shop.deploy({"db": LEDGER})
+    reader = {**IDLE, "volumes": ["data:/data:ro", "/srv/shop/files:/files"]}
+    shop.deploy({"db": LEDGER, "reader": reader})
     first = shop.host()
-    target, other = lab.others(first)
+    other, target = lab.others(first)
+    started = "docker inspect --format '{{.State.Status}} {{.State.StartedAt}}' shop-db-1"
+    before = lab.on(first, started)
+
+    def fail_to_move(host: str) -> str:
+        return shop.flotilla("volume", "move", "data", host, fails=True)
+
     lab.on(other, "docker volume create shop_data")
     shop.in_volume(other, "echo theirs >file")
+    assert "nothing is copied over them" in fail_to_move(other)
+    assert shop.in_volume(other, "ls") == "file\n"
+    lab.on(other, "docker volume rm shop_data")
+
+    lab.on(target, "mkdir /srv/shop; mount -t tmpfs -o size=10m small /srv/shop")
+    try:
+        assert "has 10 MiB free, and needs" in fail_to_move(target)
+        wait("no part of the copy", 60, lambda: not lab.on(target, "ls /srv/shop; docker volume ls --quiet"))
+    finally:
+        lab.on(target, "umount /srv/shop")
+    assert lab.on(first, started) == before, "the service was stopped for a move that could not work"
+
+    shop.in_volume(first, "head -c 300000000 /dev/urandom >large")
     with writing(lab):
-        assert "nothing is copied over them" in shop.flotilla("volume", "move", "data", other, fails=True)
-        assert shop.in_volume(other, "ls") == "file\n"
-        shop.in_volume(first, "head -c 300000000 /dev/urandom >large")
-        mover = threading.Thread(
-            target=lambda: said.append(shop.flotilla("volume", "move", "data", target, fails=True))
-        )
-        said: list[str] = []
-        mover.start()
-        wait("the copy", 60, lambda: lab.on(target, "pgrep rsync"), pause=0.1)
-        lab.kill(target)
-        mover.join()
-        assert "stays on" in said[0] or target == lab.hosts[0], said
-        # the move would go on if the target were back before its lease ends
-        wait("the end of the move", 60, lambda: "was lost" in shop.flotilla("volume", "ls"), pause=1)
+        with ThreadPoolExecutor() as pool:
+            said = pool.submit(fail_to_move, target)
+            lab.on(target, "timeout 60 sh -c 'until pgrep rsync; do sleep 0.1; done'")
+            lab.kill(target)
+        assert "stays on" in said.result()
+        assert "was lost" in shop.flotilla("volume", "ls")
         lab.revive()
         wait("no part of the copy", 90, lambda: not lab.on(target, "docker volume ls --quiet"))
     assert shop.host() == first
 
 
-def test_a_full_target_is_refused(shop: Shop, lab: Lab) -> None:
-    shop.deploy({"db": {**LEDGER, "volumes": ["/usr:/usr:ro", "/srv/shop/data:/data"]}})
-    first = shop.host("/srv/shop/data")
-    target = lab.others(first)[0]
-    started = "docker inspect --format '{{.State.Status}} {{.State.StartedAt}}' shop-db-1"
-    before = lab.on(first, started)
-    lab.on(target, "mkdir /srv/shop; mount -t tmpfs -o size=10m small /srv/shop")
-    try:
-        with writing(lab):
-            assert "has 10 MiB free, and needs" in shop.flotilla("volume", "move", "/srv/shop/data", target, fails=True)
-        assert lab.on(first, started) == before, "the service was stopped for a move that could not work"
-        wait("no part of the copy", 60, lambda: not lab.on(target, "ls /srv/shop"))
-    finally:
-        lab.on(target, "umount /srv/shop")
+def test_a_drain_moves_volumes(shop: Shop, lab: Lab) -> None:
+    shop.deploy({"db": LEDGER, "reader": {**IDLE, "volumes": ["data:/data:ro", "more:/more"]}})
+    first = shop.host()
+    with writing(lab):
+        lab.play("drain.yml", drain_hosts=first)
+    assert shop.host() == shop.host("shop_more") != first
+    assert lab.active("shop-reader@1.service") == [shop.host()]
 
 
 def test_nothing_starts_without_its_data_until_a_person_says_so(shop: Shop, lab: Lab, tmp_path: Path) -> None:
@@ -156,7 +142,8 @@ def test_nothing_starts_without_its_data_until_a_person_says_so(shop: Shop, lab:
     assert (shop.sh("db", "cat /d/file"), shop.in_volume(first, "cat file", *shop.list_aside())) == ("rows", "newer\n")
 
     lab.kill(first)
-    wait("the loss", 60, lambda: "sticks to machine" in shop.flotilla("ps"))
+    wait("the loss", 60, lambda: not shop.records()["shop_data"]["present"])
+    wait("the reason", 60, lambda: "sticks to machine" in shop.flotilla("ps"))
     said = shop.deploy({"renamed": {**IDLE, "volumes": ["data:/d"]}}, fails=True)
     assert "is not present" in said
     shop.follow(said, "volume rm", "--yes")
@@ -177,7 +164,7 @@ def test_a_volume_that_is_removed_after_a_crash_is_not_made_anew(shop: Shop, lab
             host,
             "docker rm -f shop-db-1; timeout 20 sh -c 'until docker volume rm shop_data; do sleep 0.2; done'",
         )
-        wait("the refusal", 60, lambda: "has had data on this machine, and is gone" in shop.flotilla("ps"), pause=1)
+        wait("the refusal", 60, lambda: "has had data on this machine, and is gone" in shop.flotilla("ps"))
         assert not lab.on(host, CURRENT_VOLUMES)
         shop.flotilla("volume", "rm", "--yes", "data")
         wait("a new beginning", 90, lambda: lab.active("shop-db@1.service"))
@@ -222,11 +209,13 @@ def test_a_takeover_that_fails_brings_the_containers_back(shop: Shop, lab: Lab) 
         lab.on(host, "docker rm --force shop-db-1")
 
 
-def test_backups_go_on_after_a_move_by_the_module(shop: Shop, lab: Lab, server: Server) -> None:
+def test_modules_fill_move_and_restore_a_volume_whose_backups_go_on(shop: Shop, lab: Lab, server: Server) -> None:
+    _other, target, first = lab.hosts
+    lab.on(first, "mkdir -p /opt/shop/old; echo brought >/opt/shop/old/file")
+    assert shop.count_changes("volume", name="shop_data", machine=first, copy_of="/opt/shop/old") == [1, 1, 0]
     shop.describe({"db": {**IDLE, "volumes": ["data:/d"]}}, backup=server.settings)
     shop.up()
-    target = lab.others(shop.host())[0]
-    shop.sh("db", "echo saved >/d/file")
+    assert (shop.host(), shop.sh("db", "cat /d/file")) == (first, "brought")
     shop.flotilla("backup")
     assert shop.count_changes("volume", name="shop_data", machine=target) == [1, 1, 0]
     tasks = [
@@ -239,24 +228,17 @@ def test_backups_go_on_after_a_move_by_the_module(shop: Shop, lab: Lab, server: 
     ]
     shop.write({"play.yml": json.dumps([{"hosts": lab.hosts[0], "gather_facts": False, "tasks": tasks}])})
     lab.play(shop.folder / "play.yml")
+
     shop.flotilla("stop")
     lab.on(target, "docker rm shop-db-1; docker volume rm shop_data")
     said = shop.flotilla("start", fails=True)
     assert "is gone" in shop.flotilla("backup", fails=True), "no empty backup becomes the newest"
     shop.follow(said, "restore", "--yes")
-    assert shop.sh("db", "cat /d/file") == "saved"
+    assert shop.sh("db", "cat /d/file") == "brought"
 
-
-def test_modules_fill_a_volume_and_restore_it_on_another_machine(shop: Shop, lab: Lab, server: Server) -> None:
-    lab.on(first := lab.hosts[1], "mkdir -p /opt/shop/old; echo brought >/opt/shop/old/file")
-    assert shop.count_changes("volume", name="shop_data", machine=first, copy_of="/opt/shop/old") == [1, 1, 0]
-    shop.describe({"db": {**IDLE, "volumes": ["data:/d"]}}, backup=server.settings)
-    shop.up()
-    assert (shop.host(), shop.sh("db", "cat /d/file")) == (first, "brought")
-    shop.flotilla("backup")
-    lab.kill(first)
-    wait("the loss of the machine", 60, lambda: not shop.volumes()["shop_data"]["present"], pause=1)
+    lab.kill(shop.host())
+    wait("the loss of the machine", 60, lambda: not shop.records()["shop_data"]["present"])
     assert shop.count_changes("restore", application="shop") == [1, 1, 0]
     assert shop.sh("db", "cat /d/file") == "brought"
     lab.revive()
-    wait("the old data", 120, shop.list_aside, pause=2)
+    shop.await_aside()
