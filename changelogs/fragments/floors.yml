@@ -8,3 +8,4 @@ breaking_changes:
     system: install a newer Python there, and point ``ansible_python_interpreter`` at it.
 bugfixes:
   - With ansible-core 2.22, a release archive that is missing on the controller is reported as missing.
+  - etcd_wait - the message after a timeout says why etcd could not be read, also on a loaded host.

@@ -136,10 +136,11 @@ def wait_for_key(client: EtcdStreamClient, condition: Condition) -> tuple[bytes 
     :raises ClusterError: when the time has passed
     """
     state = "the key was never read"
+    more = ""
     while True:
-        last: ClusterError | None = None
         try:
             stored = client.range(condition.key)
+            more = ""
             value = stored.kvs[0].value if stored.kvs else None
             state = _state(value)
             if condition.holds(value):
@@ -158,9 +159,9 @@ def wait_for_key(client: EtcdStreamClient, condition: Condition) -> tuple[bytes 
             # a watch ends with the member that serves it, and members may all be about to start
             if isinstance(error, HttpError) and error.kind == "answer":
                 raise
-            last = error
+            # an error after the deadline only says that the time has passed
+            more = f" ({error})" if client.deadline.left() else more
         if client.deadline.left() < _PAUSE:
-            more = f" ({last})" if last is not None and client.deadline.left() > 0 else ""
             raise ClusterError(
                 f"what is waited for did not come within {client.deadline.seconds:g} s:"
                 f" {printable(condition.key.decode('utf-8'))!r}: {state}{more};"

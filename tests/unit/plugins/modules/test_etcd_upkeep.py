@@ -13,6 +13,7 @@ import json
 import os
 import struct
 import threading
+import time
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.cluster import Member, Status, View
@@ -181,9 +182,9 @@ def test_a_rebuilt_cluster_keeps_the_snapshots_of_its_predecessor(run_module, tm
         "older": snapshot_at(7),
         "new": snapshot_at(7),
     }
-    for time, (name, content) in enumerate(files.items()):
+    for moment, (name, content) in enumerate(files.items()):
         (tmp_path / f"{name}.snapshot").write_bytes(content)
-        os.utime(tmp_path / f"{name}.snapshot", (time, time))
+        os.utime(tmp_path / f"{name}.snapshot", (moment, moment))
     run_module("etcd_snapshot", path=str(tmp_path / "new.snapshot"), state="verified", keep=2)
     assert sorted(path.stem for path in tmp_path.iterdir()) == ["new", "older", "predecessor", "unknown-format"]
 
@@ -361,7 +362,9 @@ def test_a_key_is_waited_for_while_etcd_starts(run_module, serve):
     assert (result.get("value"), result.get("revision")) == ("up", 9), result
 
 
-def test_an_etcd_that_stays_down_is_told(run_module):
+def test_an_etcd_that_stays_down_is_told_also_when_a_pause_outlasts_the_time(run_module, monkeypatch):
+    sleep = time.sleep
+    monkeypatch.setattr(time, "sleep", lambda _seconds: sleep(3))  # as on a loaded host
     result = run_module("etcd_wait", endpoints=["http://127.0.0.1:1"], key="/w", timeout=3)
     assert "did not come within 3 s: '/w': the key was never read (" in result["msg"]
 
