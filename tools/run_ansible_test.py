@@ -167,7 +167,7 @@ def commands(stage: str, extra: Sequence[str]) -> list[list[str]]:
     if stage == "units":
         # On a Python that is too old for a controller these are the tests of modules and module_utils.
         # Plain pytest runs all of them on this program's Python.
-        return [[*start, "--venv", "--python", FLOOR, *extra]]
+        return [[*start, "--target-python", f"venv/{FLOOR}", *extra]]
     if extra:
         return [[*start, *extra]]
     start += ["--exclude", "tests/"]  # they are not shipped, and ruff checks them

@@ -124,7 +124,7 @@ def test_stand_in_has_the_name_that_ansible_test_looks_for(tmp_path: Path) -> No
 
 def test_units_run_on_the_oldest_python() -> None:
     (call,) = tool.commands("units", ["-v"])
-    assert call[-3:] == ["--python", FLOOR, "-v"]
+    assert call[-3:] == ["--target-python", f"venv/{FLOOR}", "-v"]
 
 
 def test_sanity_runs_once_and_imports_on_the_oldest_python_too() -> None:
