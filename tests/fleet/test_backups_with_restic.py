@@ -78,6 +78,20 @@ def test_a_backup_whose_record_cannot_be_read_for_a_while_keeps_its_data_and_its
     assert (len(listed.backups), listed.unreadable) == (1, (old.id[:8],))
 
 
+@pytest.mark.root
+@pytest.mark.parametrize("count", [1, 2], ids=["the only one", "an older one"])
+def test_files_are_saved_although_an_earlier_snapshot_cannot_be_read(repository, tmp_path, count):
+    write_files(volume := tmp_path / "volume", {"rows": "1"})
+    first, *others = (repository.save_files({"data": volume}, "token", ()) for _ in range(count))
+    (record,) = (tmp_path / "repository/snapshots").glob(f"{first}*")
+    record.chmod(0o600)
+    record.write_bytes(b"damaged")
+    shutil.rmtree(restic.CACHE)
+    saved = repository.save_files({"data": volume}, "token", ())
+    parent = json.loads(repository.restic("cat", "snapshot", saved)).get("parent")
+    assert ([parent[:8]] if parent else []) == others, "unchanged files are not read again"
+
+
 def play_listing(folder, stored):
     """Return a repository whose restic warns, lists one part, and has the files of these snapshots."""
     part = {"id": "a" * 64, "short_id": "a" * 8, "time": "2026-01-01T00:00:00Z", "tags": [f"{restic.PART}t"]}

@@ -10,6 +10,7 @@ import json
 import os
 import re
 import signal
+import socket
 import subprocess
 import tempfile
 import time
@@ -303,8 +304,19 @@ class Repository:
 
         :arg without: glob patterns for paths in the snapshot that are left out
         """
+        options = (f"--tag={PART}{token}", *(f"--exclude={MOUNTS}{one}" for one in without))
         try:
-            options = (f"--tag={PART}{token}", *(f"--exclude={MOUNTS}{one}" for one in without))
+            return self._back_up(folders, *options)
+        except ProgramError as exc:
+            if "loading snapshot" not in exc.stderr:
+                raise
+        # restic's own search for the previous snapshot ends at any that it cannot read
+        own = (f"--host={socket.gethostname()}", f"--path={MOUNTS}")
+        earlier = json.loads(self.restic("snapshots", "--json", "--no-lock", *own))
+        return self._back_up(folders, *options, f"--parent={earlier[-1]['id']}" if earlier else "--force")
+
+    def _back_up(self, folders: Mapping[str, Path], *options: str) -> str:
+        try:
             return _find_snapshot_id(self.restic("backup", *options, ".", folders=folders))
         except ProgramError as exc:
             if exc.status != _INCOMPLETE or not only_vanished(exc.stderr):
