@@ -86,10 +86,10 @@ pytest: venv apt-lists ## plain pytest: fleet, tools, roles' documentation, and 
 test-page: venv apt-lists chromium ## the page of flotilla web in a real browser (PICTURE=docs/web.png: draw the README's)
 	$(BIN)/pytest tests/page
 
-units: venv ## ansible-test units: modules on the oldest Python here
+units: venv ## ansible-test units: modules on the machines' oldest Python
 	@$(BIN)/python tools/run_ansible_test.py units
 
-sanity: venv ## ansible-test sanity: on the oldest Python here and that of .venv
+sanity: venv ## ansible-test sanity: on the machines' oldest Python and that of .venv
 	@$(BIN)/python tools/run_ansible_test.py sanity
 
 integration: venv apt-lists ## modules on a real etcd, the distribution's, and a real fleet
@@ -98,10 +98,8 @@ integration: venv apt-lists ## modules on a real etcd, the distribution's, and a
 molecule: venv base ## the Molecule scenario: three hosts become a cluster, and a user without root deploys and operates examples/gallery
 	$(BIN)/molecule test --scenario-name default
 
-# the newest release is whatever the package index has today, which must not break a build.
-# The stage molecule has run the pinned one: here it is only searched for secrets.
 releases: venv base ## plays with the oldest ansible-core and the pinned one, and a search for their secrets
-	$(BIN)/pytest tests/releases -k 'not newest and (not pinned or no_secret)'
+	$(BIN)/pytest tests/releases
 
 # once a machine, some minutes, which Ansible and pytest would not show
 base:

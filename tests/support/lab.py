@@ -82,6 +82,7 @@ class Lab:
     :arg priority: whether the hosts get the processor before other suites do, for tests that race against a lease
     :ivar extra_vars: given to every playbook with ``-e``
     :ivar environment: added to the environment of ansible-playbook
+    :ivar programs: the folder of ansible-playbook
     :ivar as_user: the beginning of a command that runs ansible-playbook as another user
     """
 
@@ -116,6 +117,7 @@ class Lab:
         self.inventory = folder / "hosts.yml"
         self.extra_vars: dict[str, Any] = {}
         self.environment: dict[str, str] = {}
+        self.programs = PROGRAMS
         self.as_user: Sequence[str] = ()
         self._machine_ids: dict[str, str] = {}
 
@@ -287,14 +289,14 @@ class Lab:
         :arg tree: another copy of the collection
         :arg variables: given with ``-e``
         """
-        program = [*self.as_user, str(PROGRAMS / "ansible-playbook"), "-i", str(inventory or self.inventory)]
+        program = [*self.as_user, str(self.programs / "ansible-playbook"), "-i", str(inventory or self.inventory)]
         return [*program, *more, str(tree / "playbooks" / name), "-e", json.dumps({**self.extra_vars, **variables})]
 
     def run(
         self, name: str | Path, *, environment: Mapping[str, str] | None = None, **options: Any
     ) -> subprocess.CompletedProcess[str]:
         """Run a playbook, whether it fails or not. ``options`` are those of ``play_command``."""
-        path = f"{os.environ.get('PATH', os.defpath)}{os.pathsep}{PROGRAMS}"
+        path = f"{os.environ.get('PATH', os.defpath)}{os.pathsep}{self.programs}"
         # Molecule forces colours, whose codes would stand in the middle of a message that has several lines.
         plain = {"ANSIBLE_FORCE_COLOR": "false", "ANSIBLE_NOCOLOR": "1"}
         return subprocess.run(
