@@ -5,8 +5,8 @@
 
 ansible-test wants a collection in ``ansible_collections/<namespace>/<name>``, real Pythons in PATH and a script that
 it downloads. This program gives it a copy of what the collection ships (galaxy.yml says what it does not) with its
-unit tests, a PATH without the shims of a version manager, and a stand-in for the script: so it runs wherever packages
-can be installed with pip, and nothing else can be reached.
+unit tests, a PATH without the shims of a version manager, a stand-in for the script, and a release in place of a
+requirement from GitHub: so it runs wherever packages can be installed with pip, and nothing else can be reached.
 """
 
 import argparse
@@ -30,6 +30,9 @@ from checkout import ROOT, project_files
 OWN = f"{sys.version_info.major}.{sys.version_info.minor}"
 #: The oldest Python of hosts.
 FLOOR: str = yaml.safe_load((ROOT / "tests/config.yml").read_text())["modules"]["python_requires"].removeprefix(">=")
+PACKAGE = Path(sysconfig.get_path("purelib"), "ansible_test")
+#: What pylint gets in place of the commit that ansible-test names.
+DILL = "dill==0.4.1"
 
 # ansible-test runs this in each new virtual environment in place of the script get-pip.py, with pip's arguments.
 BOOTSTRAP = """\
@@ -131,8 +134,7 @@ def make_path(floor: Path, own: Path, path: Sequence[str], links: Path) -> str:
 @contextlib.contextmanager
 def pip_bootstrap(home: Path) -> Iterator[None]:
     """Puts the stand-in where ansible-test keeps its download, unless the real one is there, and takes it away."""
-    package = Path(sysconfig.get_path("purelib"), "ansible_test")
-    source = (package / "_internal" / "python_requirements.py").read_text()
+    source = (PACKAGE / "_internal" / "python_requirements.py").read_text()
     match = re.search(r"pip='([0-9.]+)'", source)
     if not match:
         sys.exit(
@@ -155,6 +157,16 @@ def pip_bootstrap(home: Path) -> Iterator[None]:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 if script.exists() and script.read_text() == BOOTSTRAP:
                     script.unlink()
+
+
+def require_released_dill(requirements: Path) -> None:
+    """Rewrites a file of requirements so that dill comes from the package index."""
+    text, count = re.subn(r"(?m)^dill @ .*", DILL, requirements.read_text())
+    if count:
+        # a new file, as the old one may be a hard link into uv's cache
+        fresh = requirements.with_suffix(f".{os.getpid()}")
+        fresh.write_text(text)
+        fresh.replace(requirements)
 
 
 def commands(stage: str, extra: Sequence[str]) -> list[list[str]]:
@@ -181,6 +193,7 @@ def main() -> int:
     parser.add_argument("extra", nargs="*", help="arguments for ansible-test, after --")
     arguments = parser.parse_args()
 
+    require_released_dill(PACKAGE / "_data/requirements/sanity.pylint.txt")
     home = Path.home()
     path = os.environ.get("PATH", os.defpath).split(os.pathsep)
     if not (floor := find_python(FLOOR, path, home)):

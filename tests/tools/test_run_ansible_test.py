@@ -122,6 +122,14 @@ def test_stand_in_has_the_name_that_ansible_test_looks_for(tmp_path: Path) -> No
     assert placed.name.startswith("get_pip_2")
 
 
+def test_pylint_needs_only_the_package_index_and_uvs_cache_stays_as_it_is(tmp_path: Path) -> None:
+    cached, installed = tmp_path / "cached.txt", tmp_path / "installed.txt"
+    cached.write_text(text := "astroid==4.0.4\ndill @ https://git.example/dill.zip#sha256=09\nisort==9.0.1\n")
+    installed.hardlink_to(cached)
+    tool.require_released_dill(installed)
+    assert (installed.read_text().split(), cached.read_text()) == (["astroid==4.0.4", tool.DILL, "isort==9.0.1"], text)
+
+
 def test_units_run_on_the_oldest_python() -> None:
     (call,) = tool.commands("units", ["-v"])
     assert call[-3:] == ["--target-python", f"venv/{FLOOR}", "-v"]
