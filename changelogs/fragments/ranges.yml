@@ -1,3 +1,4 @@
+---
 security_fixes:
   - >-
     etcd - versions before 3.5.37, 3.6.18 and 3.7.5 may revoke short leases early and let a user go beyond its permissions. Plays and

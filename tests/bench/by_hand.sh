@@ -20,7 +20,7 @@ step() { # what was done since the last call
 }
 
 mkdir -p "$work/tree/usr/lib/flotilla/fleet"
-cp -rL "$here/../../src/flotilla" "$work/tree/usr/lib/flotilla/fleet/"
+cp -RL "$here/../../src/flotilla" "$work/tree/usr/lib/flotilla/fleet/"
 rm -rf "$work/tree/usr/lib/flotilla/src/flotilla/__pycache__"
 mkdir -p "$work/tree/run/by-hand"
 cp "$here/by_hand_host.sh" "$work/tree/run/by-hand/host.sh"

@@ -232,7 +232,7 @@ NETWORK_SUFFIXES = ("network", "netdev", "link")
 
 VARIABLES = ("public_ipv4", "private_ipv4", "public_ipv6", "private_ipv6")
 
-Schema = Key | t.Mapping[str, t.Any] | list[t.Any]
+Schema: t.TypeAlias = "Key | t.Mapping[str, t.Any] | list[t.Any]"
 
 #: The whole document: a mapping is a mapping with these keys, a list of one is a list of such.
 DOCUMENT: dict[str, Schema] = {

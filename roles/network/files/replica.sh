@@ -87,7 +87,7 @@ kill)
         kill -KILL $processes 2>/dev/null
         sleep 0.05
     done
-    rm -f "$running"/*
+    rm -f "${running:?}"/*
     ;;
 note-end)
     # systemd forgets it at the next start, which may follow at once. A run that was skipped is none.
