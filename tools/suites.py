@@ -69,7 +69,8 @@ class Table:
         """Return the table in a text. Raises ValueError if it is malformed, or names a suite that it lacks."""
         try:
             content = tomllib.loads(text)
-            table = cls(**content | {"suites": {name: Suite(**keys) for name, keys in content["suites"].items()}})
+            content["suites"] = {name: Suite(**keys) for name, keys in content["suites"].items()}
+            table = cls(**content)
         except (KeyError, TypeError, ValueError) as error:
             raise ValueError(f"{TABLE} is malformed: {error}") from error
         wholes = [suite.part_of for suite in table.suites.values() if suite.part_of]
