@@ -17,6 +17,7 @@ from __future__ import annotations
 import asyncio
 import math
 import os
+import queue
 import select
 import selectors
 import socket
@@ -67,7 +68,9 @@ class VirtualTime:
         self._strangers = set(threading.enumerate()) - {threading.current_thread()}
         """Threads that are none of the test's. They wait in real time."""
         self._children: list[subprocess.Popen[Any]] = []
-        self._jobs: set[object] = set()
+        self._jobs: set[asyncio.Future[Any]] = set()
+        self._handing_over = 0
+        """How many loops are giving a job to a pool. They may wait for a new thread, while an old one has the job."""
 
     def monotonic(self) -> float:
         with self._lock:
@@ -119,11 +122,9 @@ class VirtualTime:
         threads = set(threading.enumerate()) - self._strangers
         pool = {thread for thread in threads if thread.name.startswith("asyncio_")}  # they live on between their jobs
         self._children = [child for child in self._children if child.returncode is None]
-        if (
-            self._children
-            or threads - pool - self._waiters.keys()
-            or len(pool & self._waiters.keys()) != len(self._jobs)
-        ):
+        if self._children or self._handing_over or threads - pool - self._waiters.keys():
+            return False
+        if len(pool & self._waiters.keys()) != len(self._jobs):
             return False
         return not _poll([descriptor for waiter in self._waiters.values() for descriptor in waiter.inputs], 0)
 
@@ -163,17 +164,24 @@ class VirtualTime:
                 self._children.append(child)
 
         def start_job(*arguments: Any) -> asyncio.Future[Any]:
-            self._jobs.add(token := object())  # first, as the loop waits for a new thread to start
-            job = run_in_executor(*arguments)
-            job.add_done_callback(lambda _job: self._jobs.remove(token))
+            self._handing_over += 1
+            try:
+                self._jobs.add(job := run_in_executor(*arguments))
+            finally:
+                self._handing_over -= 1
+            job.add_done_callback(self._jobs.remove)
             return job
 
-        monkeypatch.setattr(time, "monotonic", self.monotonic)
+        for name in ("time.monotonic", "queue.time", "threading._time"):
+            monkeypatch.setattr(name, self.monotonic)
         monkeypatch.setattr(time, "clock_gettime", tell)
         # never behind the dates of files and certificates
         monkeypatch.setattr(time, "time", lambda: clock_gettime(time.CLOCK_REALTIME) + self.skipped)
         monkeypatch.setattr(time, "sleep", self.wait)
         monkeypatch.setattr(threading.Condition, "wait", lambda *given, **more: self.await_notification(*given, **more))
+        # SimpleQueue waits in C. Pools keep it, or a thread without a job would count as a job that waits.
+        monkeypatch.setattr("concurrent.futures.thread.queue", SimpleNamespace(**vars(queue)))
+        monkeypatch.setattr(queue, "SimpleQueue", queue.Queue)
         monkeypatch.setattr(selectors.EpollSelector, "select", idle)
         monkeypatch.setattr(socket.SocketIO, "readinto", read_socket)
         monkeypatch.setattr(subprocess.Popen, "__init__", start_child)

@@ -4,6 +4,7 @@
 """The virtual clock skips waits, keeps their order, and skips nothing while something works."""
 
 import asyncio
+import queue
 import socket
 import subprocess
 import threading
@@ -36,6 +37,13 @@ def test_threads_wake_in_the_order_of_their_waits() -> None:
         with pytest.raises(TimeoutError):
             file.read(1)
         timers[-1].cancel()
+
+
+def test_a_queue_is_waited_for_no_longer_than_asked() -> None:
+    begun = time.monotonic()
+    with pytest.raises(queue.Empty):
+        queue.SimpleQueue().get(timeout=1)
+    assert time.monotonic() - begun < 60
 
 
 async def test_nothing_is_skipped_while_a_thread_or_a_process_works() -> None:
