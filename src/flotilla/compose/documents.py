@@ -14,18 +14,24 @@ from yaml.resolver import BaseResolver
 
 from .install import ComposeError
 
-# docker compose's parser is a port of libyaml. PyYAML's own, which a build without libyaml has, refuses tabs.
-_Parser = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
+# docker compose's parser is a port of libyaml, and takes more than either of these: libyaml refuses "[a, remote:]", and
+# PyYAML's own, which is all that a build without libyaml has, refuses tabs.
+_PARSERS = (getattr(yaml, "CBaseLoader", yaml.BaseLoader), yaml.BaseLoader)
 
 
 class _Loader(Composer, SafeConstructor, BaseResolver):
     """Ignores tags; anchors and merges keep their meaning."""
 
-    def __init__(self, content: bytes | str) -> None:
+    def __init__(self, parser: Any) -> None:
         for base in (Composer, SafeConstructor, BaseResolver):
             base.__init__(self)
-        parser = _Parser(content)
         self.check_event, self.peek_event, self.get_event = parser.check_event, parser.peek_event, parser.get_event
+
+    def compose_document(self) -> yaml.Node | None:
+        anchors = self.anchors
+        node = super().compose_document()
+        self.anchors = anchors  # docker compose keeps them for the file's later documents
+        return node
 
     def compose_node(self, parent: Any, index: Any) -> Any:
         if not self.check_event(yaml.AliasEvent):
@@ -42,12 +48,25 @@ _Loader.yaml_constructors = {None: _Loader.construct_untagged}
 _Loader.yaml_implicit_resolvers = {"<": yaml.SafeLoader.yaml_implicit_resolvers["<"]}
 
 
+def _load(content: bytes | str) -> list[Any]:
+    """Return the documents as the first parser reads them that can. Raises the error of the one that got farthest."""
+    errors = []
+    for parser in _PARSERS:
+        try:
+            loader, documents = _Loader(parser(content)), []
+            while loader.check_node():
+                documents.append(loader.get_data())
+        except yaml.MarkedYAMLError as error:
+            errors.append(error)
+        else:
+            return documents
+    raise max(errors, key=lambda one: one.problem_mark.line if one.problem_mark else 0)
+
+
 def parse_documents(path: str, content: bytes | str) -> list[Any]:
     """Return the documents of a file's content; later ones override earlier ones. Raises ComposeError."""
     try:
-        loader, documents = _Loader(content), []
-        while loader.check_node():
-            documents.append(loader.get_data())
+        return _load(content)
     except yaml.MarkedYAMLError as error:
         line = f":{error.problem_mark.line + 1}" if error.problem_mark else ""
         raise ComposeError(f"{path}{line}: {error.problem}: correct the file, and indent it with spaces") from None
@@ -55,7 +74,6 @@ def parse_documents(path: str, content: bytes | str) -> list[Any]:
         raise ComposeError(f"{path}: not valid UTF-8 text: save it as UTF-8, without control characters") from None
     except RecursionError:
         raise ComposeError(f"{path}: its values are nested too deeply: use fewer levels") from None
-    return documents
 
 
 def read_documents(path: str) -> list[Any]:

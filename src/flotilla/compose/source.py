@@ -47,6 +47,13 @@ def find_name(documents: t.Iterable[t.Any]) -> str:
     return str(next(filter(None, reversed([inner(one, ["name"]) for one in documents])), ""))
 
 
+class _Scope(t.NamedTuple):
+    """Where a document's paths begin, and the files with variables of the includes above it; later ones count more."""
+
+    folder: str
+    env_files: tuple[str, ...] = ()
+
+
 class Source:
     """The files of a deployment, with those that they bring in by ``include`` and ``extends``. Raises ComposeError.
 
@@ -68,42 +75,45 @@ class Source:
         self.env_files: list[str] = []
         for path, documents in files.items():
             for content in documents:
-                self._add(path, content, os.path.dirname(self._first), ())
+                self._add(path, content, _Scope(os.path.dirname(self._first)), ())
 
-    def _locate(self, folder: str, written: t.Any) -> str:
-        return os.path.normpath(os.path.join(folder, os.path.expanduser(self._fill(str(written), self.env_files))))
+    def _locate(self, scope: _Scope, written: t.Any) -> str:
+        path = os.path.expanduser(self._fill(str(written), scope.env_files))
+        return os.path.normpath(os.path.join(scope.folder, path))
 
-    def _add(self, path: str, content: t.Any, folder: str, above: tuple[str, ...]) -> None:
-        """Note a document behind what it brings in, whose paths begin in the folder."""
-        for entry in _listed(inner(content, ["include"])) if path not in above else ():
+    def _add(self, path: str, content: t.Any, scope: _Scope, above: tuple[str, ...]) -> None:
+        """Note a document behind what it brings in."""
+        entries = inner(content, ["include"])  # a text is null, or refused by docker compose
+        for entry in entries if isinstance(entries, list) and path not in above else ():
             given = entry if isinstance(entry, dict) else {"path": entry}
             paths, homes, env_files = (
-                [self._locate(folder, one) for one in _listed(given.get(key))]
+                [self._locate(scope, one) for one in _listed(given.get(key))]
                 for key in ("path", "project_directory", "env_file")
             )
             for one in paths:
                 home = homes[0] if homes else os.path.dirname(paths[0])
-                self.env_files += env_files or [os.path.join(home, ".env")]
+                own = env_files or [os.path.join(home, ".env")]
+                self.env_files += own
                 for included in read_documents(one):
-                    self._add(one, included, home, (*above, path))
+                    self._add(one, included, _Scope(home, (*own, *scope.env_files)), (*above, path))
         for name in _pairs(inner(content, ["services"])):
-            bases = self._list_bases(path, content, name, folder, ())
+            bases = self._list_bases(path, content, name, scope, ())
             self._files += [(place, {"services": {name: base}}) for place, base in bases]
         self._files.append((path, content))
 
     def _list_bases(
-        self, path: str, content: t.Any, name: str, folder: str, seen: tuple[tuple[str, str], ...]
+        self, path: str, content: t.Any, name: str, scope: _Scope, seen: tuple[tuple[str, str], ...]
     ) -> t.Iterator[tuple[str, t.Any]]:
         """Yield the services that one extends, directly or not, each with its file; the farthest comes first."""
         if (path, name) in seen or not (base := inner(content, ["services", name, "extends"])):
             return
         seen, documents = (*seen, (path, name)), [content]
-        name = self._fill(str(inner(base, ["service"]) or base), self.env_files)
+        name = self._fill(str(inner(base, ["service"]) or base), scope.env_files)
         if file := inner(base, ["file"]):
-            path = self._locate(folder, file)
-            documents, folder = read_documents(path), os.path.dirname(path)
+            path = self._locate(scope, file)
+            documents, scope = read_documents(path), scope._replace(folder=os.path.dirname(path))
         for one in documents:
-            yield from self._list_bases(path, one, name, folder, seen)
+            yield from self._list_bases(path, one, name, scope, seen)
             yield path, inner(one, ["services", name])
 
     def contents(self) -> list[t.Any]:

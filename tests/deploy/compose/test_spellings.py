@@ -27,6 +27,9 @@ SPELLINGS = {
     "byte order mark": PLAIN.encode("utf-8-sig"),
     "two documents": f"name: other\n{SERVICES}---\n'name': store\n".encode(),
     "anchor defined twice": f"x-a: &a other\nx-b: &a store\nname: *a\n{SERVICES}".encode(),
+    "anchor of an earlier document": f"x-a: &a store\n{SERVICES}---\nname: *a\n".encode(),
+    "colon before a bracket": f"x-a: [rclone, sync, /data, remote:]\n{PLAIN}".encode(),
+    "nothing included": f"include: null\n{PLAIN}".encode(),
     "unknown tag": f"x-a: [!!own 1, <<]\n{PLAIN}".encode(),
     "variable in include": b"name: store\ninclude: ['${PART:-part}.yaml']",
     "variable in extends": b"name: store\nservices: {web: {extends: {file: '${P-part}.yaml', service: '${S-web}'}}}",
@@ -71,3 +74,34 @@ def test_values_do_not_depend_on_the_locale(files: Files) -> None:
     script = "from flotilla.deploy.sources import Sources; print(ascii(Sources('', ['.']).read_compose().model))"
     variables = {**os.environ, "LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONPATH": str(ROOT / "src")}
     assert rb"'Zo\xeb'" in subprocess.check_output([sys.executable, "-c", script], cwd=files.folder, env=variables)
+
+
+def test_a_broken_file_is_refused_with_the_line_that_docker_compose_cannot_read(files: Files) -> None:
+    with pytest.raises(RefusedError, match=r"compose\.yaml:2: "):
+        write(files, f"x-a: [remote:]\nx-b: c: d\n{PLAIN}".encode()).read_compose()
+
+
+EXTENDS = "services: {web: {extends: {file: '${PART:-part}.yaml', service: web}}}"
+
+
+@pytest.mark.parametrize(
+    "texts",
+    [
+        {"compose.yaml": f"include: [a/c.yaml]\n{EXTENDS}", "part.yaml": SERVICES},
+        {"compose.yaml": "include: [a/c.yaml, b/c.yaml]", "b/c.yaml": EXTENDS, "b/part.yaml": SERVICES},
+        {
+            "compose.yaml": "include: [a/c.yaml]",
+            "a/c.yaml": "include: [b/c.yaml]",
+            "a/b/.env": "PART=inner",
+            "a/b/c.yaml": EXTENDS,
+            "a/b/own.yaml": SERVICES,
+        },
+    ],
+    ids=["not above", "not beside", "first below"],
+)
+def test_the_variables_of_an_included_file_name_only_what_it_brings_in(files: Files, texts: dict[str, str]) -> None:
+    for path, text in {"a/.env": "PART=own", "a/c.yaml": "services: {db: {image: x}}", **texts}.items():
+        (files.folder / path).parent.mkdir(parents=True, exist_ok=True)
+        (files.folder / path).write_text(text)
+    config = Sources("", [str(files.folder)]).read_compose()
+    assert config.source.commands("web") == {"command": SERVICE["command"]}
