@@ -13,6 +13,8 @@ from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
 
+from flotilla.fleetd.agent.states import NotUpError
+
 SEED = "shop-seed@1.service"
 
 
@@ -105,3 +107,32 @@ def test_a_global_service_stays_exited_on_each_machine_by_itself(shop: Shop):
         return [key[0][0] for key, one in read_image(shop).assigns.items() if key[1] == unit and one.done]
 
     wait("the record of its exit", SECONDS, lambda: list_done() == ["a"], pause=0.05)
+
+
+@pytest.mark.parametrize("is_well", [True, False], ids=["exited", "failed"])
+def test_a_restore_names_what_it_leaves_down(shop: Shop, is_well):
+    deploy_and_end(shop, is_well)
+    shop.ok("backup")
+    assert "seed has ended, and stays so: run it with 'flotilla -p shop start seed'" in shop.ok("restore", "--yes")
+
+
+def test_a_restore_starts_what_was_refused_for_lack_of_its_data(shop: Shop, monkeypatch):
+    shop.cluster.volumes["a"] = {"shop_data"}
+    write(shop)
+    shop.ok("up")
+    wait("its volume", SECONDS, lambda: shop.cluster.run(shop.cluster.api.volumes.statuses())[0].volume.id, pause=0.05)
+    shop.ok("backup")
+    agent = shop.cluster.machines[0].agent
+
+    async def check(want, is_installed):
+        if want.name == SEED and not shop.cluster.volumes["a"]:
+            raise NotUpError("its volume is gone")
+
+    monkeypatch.setattr(agent.volumes, "check", check)
+    monkeypatch.setattr("flotilla.fleetd.agent.agent.RETRY_MOST", 3600)
+    shop.cluster.run(agent.drain(SECONDS))  # a reboot, after which a disk is empty
+    shop.cluster.volumes["a"].clear()
+    agent.draining = agent.stops.shuts_down = False
+    shop.cluster.call(lambda: agent.systemd_is_up(True))
+    await_seed(shop, "failed")
+    assert ("stays so" in shop.ok("restore", "--yes"), SEED in shop.cluster.running()) == (False, True)

@@ -16,6 +16,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 
+from ...client.service_names import short_name
 from ...common.data_calls import InstallVolumes, StageVolumes
 from ...common.machine_requests import ENTER_POOL, Call, VolumeTask
 from ...common.protection import COMMITTED, RESTORE, STAGED, RestorePlan
@@ -28,7 +29,7 @@ from ..volumes.store import VolumeStore, write_records
 from ..volumes.users import RefusedError, Users
 from .requests import put_protection
 from .restore_plan import list_commit, note_restore
-from .run import Run, list_running
+from .run import Run, list_ended, list_running
 
 #: Of the exchange, whose answer may only have been lost.
 TRIES = 3
@@ -113,6 +114,13 @@ async def _join_in_pool(run: Run, plan: RestorePlan) -> None:
             await run.leader.do(own.machine, [task])
 
 
+def _describe_ended(run: Run) -> list[str]:
+    """Return a sentence for each service that is not started: it may have ended over the data that are replaced."""
+    ended = list_ended(run.image, [one.name for one in run.list_units()])
+    names = sorted({short_name(run.name, run.image.units[one].mark("Service")) for one in ended})
+    return [f"{one} has ended, and stays so: run it with 'flotilla -p {run.name} start {one}'." for one in names]
+
+
 async def restore(run: Run) -> None:
     """Give volumes the data of the operation's plan, and set aside what they have."""
     plan, label = run.operation.plan, format_aside_label(run.operation.begun)
@@ -130,7 +138,7 @@ async def restore(run: Run) -> None:
     result = [f"{', '.join(sorted({one.volume.name for one in plan.volumes}))}: now with the data of {plan.title}."]
     if run.name and run.list_units() and not run.operation.stopped and not run.operation.result:
         result.append(f"The services were stopped, and stay so: run 'flotilla -p {run.name} start'.")
-    await run.note(result=tuple(result))
+    await run.note(result=(*result, *_describe_ended(run)))
     try:
         await run.start_services(waits=not plan.left)
     except WorkError as error:

@@ -60,7 +60,9 @@ def list_ended(image: Image, names: Collection[str]) -> set[str]:
 
     def has_failed(unit: Unit) -> bool:
         is_final = unit.desired == LAUNCHED and not unit.is_job and ("Service", "Restart", "no") in unit.options
-        return is_final and {one.active for one in image.states.values() if one.name == unit.name} == {"failed"}
+        states = [one for one in image.states.values() if one.name == unit.name]
+        # one that its machine refuses to install, as for lack of its data, has not run
+        return is_final and bool(states) and all(one.active == "failed" and one.load != "error" for one in states)
 
     units = [image.units[name] for name in names if name in image.units]
     return list_exited(image, units) | {one.name for one in units if has_failed(one)}
