@@ -1,4 +1,8 @@
 ---
+breaking_changes:
+  - >-
+    A service that has exited with 0 no longer runs again after a reboot, also if it is global. For work at each boot, such as setting a
+    sysctl, let its command end with ``sleep infinity``.
 bugfixes:
   - >-
     Backups - a backup, a restore or a copy no longer starts a service that has ended, such as a seed with
