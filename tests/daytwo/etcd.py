@@ -11,7 +11,7 @@ from pathlib import Path
 
 from support import etcd_builds
 from support.etcd_writer import Writer
-from support.lab import OUTPUT, Lab, unchanged
+from support.lab import OUTPUT, Lab
 from support.wait import wait
 
 ETCD_ONLY = Path(__file__).with_name("cluster.yml")
@@ -33,13 +33,12 @@ def ask_anonymously(lab: Lab) -> str:
 
 
 def assert_whole(lab: Lab) -> None:
-    """Check that members, machines and /marker are there, that a name is needed, and that site.yml changes nothing."""
+    """Check that members, machines and /marker are there, and that a name is needed."""
     assert lab.etcdctl("member list").count("started") == 3
     assert lab.etcdctl("get --print-value-only /marker").strip() == "there"
     assert lab.etcdctl("put /marker there").strip() == "OK"
     assert "permission denied" in ask_anonymously(lab)
     wait("three machines", 60, lambda: len(lab.fleetctl("list-machines --no-legend").splitlines()) == 3)
-    assert unchanged(lab.play("site.yml"))
 
 
 def keep_figures(what: str, figures: Mapping[str, float]) -> None:

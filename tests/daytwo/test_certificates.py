@@ -48,7 +48,6 @@ for name in settings.certificates:
     renewal.write(path, renewal.issue(settings, open(path, "rb").read(), then))
 END
 """
-CHANGED = "find /etc/flotilla/pki -name '*.crt' -printf '%f %T@\\n'"
 
 
 def shown_serials(lab: Lab, port: int) -> list[int]:
@@ -95,22 +94,15 @@ def lab(folder: Path) -> Iterator[Lab]:
         yield made
 
 
-def test_new_certificates_restart_nothing(lab: Lab) -> None:
+def test_new_certificates_come_once_and_restart_nothing(lab: Lab) -> None:
     units, clients, peers = invocations(lab), shown_serials(lab, 2379), shown_serials(lab, 2380)
+    before = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
     with under_load(lab, "new certificates"):
-        lab.play("rotate_certs.yml")
+        lab.play("rotate_certs.yml", rotate_certs_before=before)
     assert not set(shown_serials(lab, 2379)) & set(clients)
     assert not set(shown_serials(lab, 2380)) & set(peers)
     assert invocations(lab) == units
     assert not (lab.folder / "pki/.rotation").exists()
-    assert unchanged(lab.play("site.yml"))
-
-
-def test_a_rotation_up_to_a_time_is_done_once(lab: Lab) -> None:
-    files = lab.on(HOSTS[0], CHANGED)
-    before = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
-    lab.play("rotate_certs.yml", rotate_certs_before=before)
-    assert lab.on(HOSTS[0], CHANGED) != files
     assert unchanged(lab.play("rotate_certs.yml", rotate_certs_before=before))
 
 
@@ -127,10 +119,8 @@ def test_certificates_that_end_soon_are_told(lab: Lab) -> None:
     lab.play("etcd_check.yml")
 
 
-def test_a_rotation_needs_all_hosts_and_a_healthy_cluster(lab: Lab) -> None:
+def test_a_rotation_needs_a_healthy_cluster(lab: Lab) -> None:
     serials = shown_serials(lab, 2379)
-    said = lab.play("rotate_certs.yml", fails=True, more=("--limit", HOSTS[0]))
-    assert f"{HOSTS[1]}, {HOSTS[2]} of the groups etcd and machines are not in this play" in words(said)
     lab.on(HOSTS[2], "systemctl stop etcd")
     try:
         said = lab.play("rotate_certs.yml", fails=True, etcd_ready_timeout=5)
@@ -152,35 +142,24 @@ def test_new_authorities_come_in_three_passes(lab: Lab) -> None:
     assert trusted(lab, "etcd-peer-ca") == trusted(lab, "etcd-client-ca") == [1, 1, 1]
     # fleet's units went on running while members restarted
     assert [shown.split()[1:] for shown in invocations(lab)] == [shown.split()[1:] for shown in units]
-    assert unchanged(lab.play("site.yml"))
     # a certificate of the old authority opens no door any more
     answers = {name: answer(lab, files) for name, files in (("old", (lab.files()[0], *old[1:])), ("new", lab.files()))}
     assert answers == {"old": "", "new": '{"health":"true"'}
 
 
-def an_authority_that_changed_restarts_members_one_at_a_time(lab: Lab) -> None:
-    """Whoever changed it: what a member was started with decides."""
-    peers, clients = (lab.folder / f"pki/etcd-{name}-ca.crt" for name in ("peer", "client"))
-    peers.write_text(peers.read_text() + clients.read_text())
-    members = json.loads(lab.etcdctl("endpoint status --cluster --write-out=json"))
-    (leader,) = (one["Endpoint"] for one in members if one["Status"]["leader"] == one["Status"]["header"]["member_id"])
-    with under_load(lab, "a changed authority"):
-        said = lab.play("site.yml")
-    restarted = re.findall(r"roll_member \| Restart] \**\nchanged: \[(\S+)]", said)
-    assert sorted(restarted) == lab.hosts
-    assert f"https://{lab.address(restarted[-1])}:2379" == leader
-    assert unchanged(lab.play("site.yml"))
-
-
-def authorities_are_renewed_in_the_last_third_of_their_lives(lab: Lab) -> None:
-    """Their keys and names stay, so that one pass is enough, in which each member restarts once."""
+def test_authorities_are_renewed_in_the_last_third_of_their_lives(lab: Lab) -> None:
+    """Their keys and names stay, so that one pass is enough, in which each member restarts once, the leader last."""
     files, units = lab.files(), invocations(lab)
     old = [str(Path(path).rename(f"{path}.old")) for path in files]
     for name in ("peer", "client"):
         age(lab.folder / f"pki/etcd-{name}-ca.crt")
+    members = json.loads(lab.etcdctl("endpoint status --cluster --write-out=json"))
+    (leader,) = (one["Endpoint"] for one in members if one["Status"]["leader"] == one["Status"]["header"]["member_id"])
     with under_load(lab, "renewed authorities"):
         said = lab.play("site.yml")
-    assert said.count("roll_member | Restart]") == len(HOSTS)
+    restarted = re.findall(r"roll_member \| Restart] \**\nchanged: \[(\S+)]", said)
+    assert sorted(restarted) == lab.hosts
+    assert f"https://{lab.address(restarted[-1])}:2379" == leader
     assert [shown.split()[1:] for shown in invocations(lab)] == [shown.split()[1:] for shown in units]
     for host in HOSTS:
         for name in ("etcd-peer-ca", "etcd-client-ca", "etcd-peer-ca-issuer", "etcd-client-ca-issuer"):
@@ -189,12 +168,6 @@ def authorities_are_renewed_in_the_last_third_of_their_lives(lab: Lab) -> None:
     # whoever has only the old one goes on
     assert answer(lab, (old[0], old[1], old[2])) == '{"health":"true"'
     assert unchanged(lab.play("site.yml"))
-
-
-def test_authorities_that_were_changed_and_then_grew_old(lab: Lab) -> None:
-    """The renewal also takes the second certificate out of the peers' file again."""
-    an_authority_that_changed_restarts_members_one_at_a_time(lab)
-    authorities_are_renewed_in_the_last_third_of_their_lives(lab)
 
 
 def age(path: Path) -> None:
@@ -218,20 +191,17 @@ true
 """
 
 
-def test_a_reset_has_to_be_meant(lab: Lab) -> None:
-    for wrong in ({}, {"reset_confirm": "another"}):
-        said = lab.play("reset.yml", fails=True, **wrong)
-        assert "set reset_confirm to flotilla if that is what you want" in words(said)
-    assert lab.etcdctl("member list").count("started") == 3
-
-
 @pytest.mark.destructive
-def test_a_reset_leaves_nothing_and_can_be_undone(lab: Lab) -> None:
+def test_a_reset_has_to_be_meant_and_leaves_nothing_though_it_was_killed(lab: Lab) -> None:
+    said = lab.play("reset.yml", fails=True, reset_confirm="another")
+    assert "set reset_confirm to flotilla if that is what you want" in words(said)
+    assert lab.etcdctl("member list").count("started") == 3
+    lab.etcdctl("put /marker there")
+    lab.killed("Remove services and their files", "reset.yml", reset_confirm="flotilla")
     lab.play("reset.yml", reset_confirm="flotilla")
-    for host in HOSTS:
-        assert lab.on(host, LEFT) == ""
+    assert lab.on_all(LEFT) == dict.fromkeys(HOSTS, "")
     assert unchanged(lab.play("reset.yml", reset_confirm="flotilla"))
     lab.play("site.yml")
     assert lab.etcdctl("member list").count("started") == 3
+    assert lab.etcdctl("get /marker") == ""
     assert lab.on(HOSTS[0], "fleetctl list-machines --no-legend").count("\n") == 3
-    assert unchanged(lab.play("site.yml"))

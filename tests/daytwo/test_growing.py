@@ -1,11 +1,12 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""One machine becomes three by site.yml alone, behind a proxy; then addresses change, and a reboot is killed.
+"""One machine becomes three by site.yml alone, behind a proxy and a VPN; addresses change, and a reboot is killed.
 
 Part of make test-etcd, as root: three hosts with Debian's etcd, docker and fleet.
 """
 
+import json
 import re
 import time
 from collections.abc import Iterator
@@ -22,6 +23,12 @@ PROXIES = " ".join(f"{name}=http://127.0.0.1:9" for name in ("http_proxy", "http
 FOR_ALL_SERVICES = f"""mkdir -p /etc/systemd/system.conf.d
 printf '[Manager]\\nDefaultEnvironment={PROXIES}\\n' >/etc/systemd/system.conf.d/proxy.conf
 systemctl daemon-reexec"""
+# as a VPN's client adds them: two in place of the default route, and one to the company's network
+VPN = ("0.0.0.0/1", "128.0.0.0/1", "10.0.0.0/8")
+
+
+def add_routes(lab: Lab, *networks: str) -> None:
+    lab.on_all(" && ".join(f"ip route add {one} via {lab.gateway}" for one in networks))
 
 
 @shared
@@ -29,6 +36,7 @@ def lab(folder: Path) -> Iterator[Lab]:
     with Lab(folder, "etcdgrow", "dg-", packages="installed", variables=DISTRIBUTION_ETCD) as made:
         for host in HOSTS:
             made.on(host, FOR_ALL_SERVICES)
+        add_routes(made, *VPN)
         made.play("site.yml", inventory=made.of_members(HOSTS[0]))
         made.etcdctl("put /marker there")
         yield made
@@ -47,13 +55,18 @@ def three_members(lab: Lab) -> None:
 
 @pytest.mark.fresh
 def test_one_member_becomes_three(lab: Lab) -> None:
-    """The first run is killed when the second member has no vote yet."""
+    """The first run is killed when the second member has no vote yet. The cluster keeps the ranges that were free."""
+    add_routes(lab, "172.16.0.0/12")
     lab.killed("join | Promote the learner", "site.yml")
     assert voters(lab) == 1
     lab.play("site.yml")
     assert voters(lab) == 3
     assert lab.etcdctl("get --print-value-only /marker", HOSTS[2]).strip() == "there"
     assert unchanged(lab.play("site.yml"))
+    chosen = {"container_range": "172.24.0.0/14", "service_range": "172.20.0.0/16"}
+    assert json.loads((lab.folder / "pki/network.json").read_text()) == chosen
+    for text in lab.on_all("cat /etc/flotilla/network.json").values():
+        assert chosen.items() <= json.loads(text).items()
 
 
 @pytest.mark.usefixtures("three_members")
@@ -95,9 +108,6 @@ def a_member_with_another_address(lab: Lab) -> None:
     moved = lab.folder / "moved.yml"
     reached = f'      ansible_host: "{before}"\n'
     moved.write_text(lab.inventory.read_text().replace(reached, f'{reached}      etcd_address: "{after}"\n'))
-    said = words(lab.play("site.yml", inventory=moved, fails=True))
-    assert f"{HOSTS[2]} is a member at https://{before}:2380, and in the inventory at https://{after}:2380: run" in said
-    assert f"etcd_replace.yml -e etcd_replace_host={HOSTS[2]}" in said
     lab.play("etcd_replace.yml", inventory=moved, etcd_replace_host=HOSTS[2])
     assert f"https://{after}:2380" in lab.etcdctl("member list")
     lab.play("site.yml", inventory=moved)

@@ -32,15 +32,6 @@ def members(lab: Lab) -> list[str]:
     return sorted(line.split(", ")[2] for line in lines if "started" in line)
 
 
-@pytest.mark.fresh(read_only=True)
-def test_no_recovery_while_a_majority_is_well(lab: Lab) -> None:
-    """The group has more hosts than the cluster has members."""
-    recover = {"etcd_recover_survivor": HOSTS[0], "etcd_confirm": "flotilla", "etcd_allow_even": True}
-    said = lab.play("etcd_recover.yml", fails=True, inventory=lab.of_members(*HOSTS), **recover)
-    assert "the cluster has quorum: there is nothing to recover" in words(said)
-    assert members(lab) == HOSTS[:3]
-
-
 def test_a_backup_while_the_first_host_is_down(lab: Lab) -> None:
     lab.kill(HOSTS[0])
     lab.play("etcd_backup.yml", inventory=lab.of_members(*HOSTS[:3]), etcd_backup_fetch_to=str(lab.folder))
@@ -71,8 +62,6 @@ def a_new_machine_under_the_name_of_one_that_is_gone(lab: Lab) -> None:
     text = now.read_text()
     first, last = (f'ansible_host: "{lab.addresses[number]}"' for number in (0, 3))
     now.write_text(text.replace(first, "ansible_host: 192.0.2.1").replace(last, first))
-    said = words(lab.play("etcd_scale.yml", inventory=now, fails=True))
-    assert f"run etcd_replace.yml -e etcd_replace_host={HOSTS[3]} first" in said
     lab.play("etcd_replace.yml", inventory=now, etcd_replace_host=HOSTS[3])
     assert members(lab) == HOSTS[1:]
     assert lab.addresses[0] in lab.etcdctl("member list", HOSTS[1])

@@ -7,6 +7,7 @@ Part of make test-etcd, as root: three members of etcd, and a machine that has t
 run fast, are in tests/soak.
 """
 
+import json
 import re
 import time
 from collections.abc import Iterator
@@ -18,6 +19,7 @@ from support.shared import shared
 from support.wait import wait
 
 HOSTS = ["dr-01", "dr-02", "dr-03", "dr-04"]
+PASSWORD = "a password of the shop"
 LIFE = 20.0  # seconds
 LIVES = 365 / 90  # a year, of certificates that are valid for 90 days
 UNIT = "[Service]\nExecStart=/bin/sleep infinity\n\n[X-Fleet]\nGlobal=true\n"
@@ -121,6 +123,13 @@ def test_a_year_then_a_long_power_cut_then_a_play(lab: Lab) -> None:
     a_play_finds_the_certificates_of_machines_in_order(lab)
 
 
+def store_a_file(lab: Lab) -> None:
+    task = {"flotilla.cluster.fleet_file": {"files": [{"name": "shop/db", "content": PASSWORD}]}}
+    play = lab.folder / "store.yml"
+    play.write_text(json.dumps([{"hosts": "machines[0]", "gather_facts": False, "tasks": [task]}]))
+    lab.play(play)
+
+
 def a_machine_that_has_left_the_inventory_is_not_renewed(lab: Lab) -> None:
     left = lab.inventory.with_name("left.yml")
     left.write_text(re.sub(rf" +{HOSTS[3]}:.*\n( +ansible_host: .*\n)?", "", lab.inventory.read_text()))
@@ -137,7 +146,9 @@ def a_machine_that_is_revoked_while_it_runs_is_shut_out(lab: Lab) -> None:
     submit = "printf '[Service]\\nExecStart=/bin/true\\n' >{0}.service; fleetctl submit {0}.service 2>&1 || true"
     lab.on(stolen, submit.format("before"))
     before, begun = [lab.on(host, runs) for host in HOSTS[:3]], time.monotonic()
-    lab.play("revoke.yml", inventory=lab.inventory.with_name("left.yml"), firewall_allowed=[lab.addresses[3]])
+    said = lab.play("revoke.yml", inventory=lab.inventory.with_name("left.yml"), firewall_allowed=[lab.addresses[3]])
+    assert "the file shop/db" in words(said)
+    assert PASSWORD not in words(said)
     print(f"revoke.yml took {time.monotonic() - begun:.0f} s")
     # etcd has to refuse the machine, and not the machine an etcd that it does not know
     authority = "/etc/flotilla/pki/etcd-client-ca.crt"
@@ -151,5 +162,6 @@ def a_machine_that_is_revoked_while_it_runs_is_shut_out(lab: Lab) -> None:
 
 @pytest.mark.destructive
 def test_a_machine_leaves_and_is_revoked(lab: Lab) -> None:
+    store_a_file(lab)
     a_machine_that_has_left_the_inventory_is_not_renewed(lab)
     a_machine_that_is_revoked_while_it_runs_is_shut_out(lab)

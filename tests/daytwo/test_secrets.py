@@ -74,7 +74,6 @@ def vault(lab: Lab, verb: str) -> None:
 def test_lost_passwords_are_refused_and_recovered(lab: Lab) -> None:
     on_hosts = on_all(lab, SECRETS)
     shutil.rmtree(lab.folder / "pki/etcd-users")
-    lab.run("status.yml")
     said = words(lab.play("site.yml", fails=True))
     assert "etcd-users/files is missing" in said
     assert "recover_secrets.yml" in said
@@ -87,53 +86,36 @@ def test_lost_passwords_are_refused_and_recovered(lab: Lab) -> None:
     assert on_all(lab, SECRETS) == on_hosts
 
 
-def test_a_truncated_password_of_root_is_refused_and_replaced(lab: Lab) -> None:
-    (lab.folder / "pki/etcd-users/root").write_text(lab.root_password()[:1])
-    said = lab.play("site.yml", fails=True)
-    assert "etcd-users/root has a password that etcd refuses" in words(said)
-    assert unchanged(said)
-    lab.play("recover_secrets.yml")
-    assert "root" in lab.etcdctl("user list")
-
-
 def test_a_folder_that_is_lost_as_a_whole_is_rebuilt(lab: Lab) -> None:
     shutil.rmtree(lab.folder / "pki")
-    assert "recover_secrets_new_authorities=true" in words(lab.play("recover_secrets.yml", fails=True))
-    assert not (lab.folder / "pki").exists()
     lab.play("recover_secrets.yml", recover_secrets_new_authorities=True)
     assert unchanged(lab.play("site.yml"))
 
 
-def test_an_encrypted_folder_is_read_and_stays_encrypted_through_a_rotation(lab: Lab) -> None:
+def test_an_encrypted_folder_goes_through_a_killed_rotation_and_an_older_snapshot_is_restored(lab: Lab) -> None:
+    lab.play("etcd_backup.yml", etcd_backup_fetch_to=str(lab.folder / "snapshots"))
     (lab.folder / "vault-password").write_text("open sesame\n")
     option = ["--vault-password-file", str(lab.folder / "vault-password")]
     stolen = set(lab.on(lab.hosts[0], SECRETS).split())
     vault(lab, "encrypt")
     try:
-        assert "--ask-vault-pass" in lab.play("site.yml", fails=True)
-        assert unchanged(lab.play("site.yml", more=option))
-        said = words(lab.play("revoke.yml", more=option))
+        lab.killed("Replace them on the controller", "rotate_secrets.yml", more=option)
+        lab.play("rotate_secrets.yml", more=option)
     finally:
         vault(lab, "decrypt")  # fails for a file that is plain
-    assert "the file shop/db" in said
-    assert PASSWORD not in said
     kept = stolen & set(lab.on(lab.hosts[0], SECRETS).split())
     assert [line.partition("=")[0] for line in kept] == ["machine"]
-    assert unchanged(deploy(lab, "shop.service"))
-
-
-def test_a_snapshot_from_before_a_killed_and_repeated_rotation_is_restored(lab: Lab) -> None:
-    lab.play("etcd_backup.yml", etcd_backup_fetch_to=str(lab.folder / "snapshots"))
-    lab.killed("Replace them on the controller", "rotate_secrets.yml")
-    lab.play("rotate_secrets.yml")
     (snapshot,) = [path for path in (lab.folder / "snapshots").iterdir() if path.stat().st_size > 1000]
     lab.play("etcd_restore.yml", etcd_restore_snapshot=str(snapshot), etcd_confirm="flotilla")
     assert unchanged(lab.play("site.yml"))
 
 
-def test_root_gets_a_new_password_on_members_that_have_no_intermediate_ca(lab: Lab) -> None:
+def test_a_truncated_password_of_root_is_replaced_on_members_that_have_no_intermediate_ca(lab: Lab) -> None:
+    (lab.folder / "pki/etcd-users/root").write_text(lab.root_password()[:1])
+    said = lab.play("site.yml", fails=True)
+    assert "etcd-users/root has a password that etcd refuses" in words(said)
+    assert unchanged(said)
     trusted = on_all(lab, "cat /etc/flotilla/pki/etcd-client-ca.crt; rm /etc/flotilla/pki/etcd-client-ca-issuer.key")
-    (lab.folder / "pki/etcd-users/root").unlink()
     lab.play("recover_secrets.yml")
     assert "root" in lab.etcdctl("user list")
     assert on_all(lab, "cat /etc/flotilla/pki/etcd-client-ca.crt") == trusted

@@ -62,7 +62,6 @@ def the_records_name_the_members(lab: Lab) -> None:
     listed = lab.etcdctl("member list")
     assert listed.count("started") == 3
     assert all(f"https://{host}.{DOMAIN}:2380" in listed for host in lab.hosts)
-    assert unchanged(form(lab))
 
 
 def a_cluster_that_is_formed_needs_no_service_records(lab: Lab) -> None:

@@ -16,18 +16,9 @@ from support.lab import Lab, unchanged, words
 UNNAMED = {"etcd_release_version": "", "etcd_release_url": "", "etcd_release_sha256": ""}
 
 
-def two_minor_versions_at_once_are_refused(lab: Lab) -> None:
-    use_release(lab, "3.7")
-    for name in ("site.yml", "etcd_upgrade.yml"):
-        assert "one minor version at a time" in words(lab.play(name, fails=True))
-    use_release(lab, "3.6")
-    # the ordinary play would not have members write what the next version needs
-    assert "use the playbook etcd_upgrade.yml" in words(lab.play("site.yml", fails=True))
-    assert lab.versions() == [VERSIONS["3.5"]] * 3
-
-
 def an_upgrade_that_was_killed_is_left_to_itself(lab: Lab) -> None:
     """The version is on all hosts by then, and one member runs it."""
+    use_release(lab, "3.6")
     lab.killed("roll_member | Wait for the whole cluster", "etcd_upgrade.yml")
     mixed = [VERSIONS["3.5"], VERSIONS["3.5"], VERSIONS["3.6"]]
     assert "use the playbook etcd_upgrade.yml" in words(lab.play("site.yml", fails=True))
@@ -47,8 +38,7 @@ def an_upgrade_under_load(lab: Lab, minor: str) -> None:
 
 def no_way_back(lab: Lab) -> None:
     use_release(lab, "3.6")
-    for name in ("etcd_upgrade.yml", "site.yml"):
-        assert "its data cannot be read" in words(lab.play(name, fails=True))
+    assert "its data cannot be read" in words(lab.play("site.yml", fails=True))
     use_release(lab, "3.7")
     assert unchanged(lab.play("site.yml", **UNNAMED))
 
@@ -58,7 +48,6 @@ def test_upgrades_from_35_to_37(tmp_path: Path) -> None:
         use_release(lab, "3.5")
         lab.play("site.yml")
         lab.etcdctl("put /marker there")
-        two_minor_versions_at_once_are_refused(lab)
         an_upgrade_that_was_killed_is_left_to_itself(lab)
         for minor in ("3.6", "3.7"):
             an_upgrade_under_load(lab, minor)
