@@ -9,10 +9,13 @@ from compose import images
 from support.backup_server import server  # noqa: F401
 from support.commands import ROOT
 from support.lab import Lab
-from support.shop_with_data import lab, shop  # noqa: F401
+from support.shared import shared
+from support.shop_with_data import make_hosts, shop  # noqa: F401
+
+lab = shared(make_hosts, pytest.Session)
 
 
 @pytest.fixture
-def _with_postgresql(lab: Lab) -> None:  # noqa: F811
+def _with_postgresql(lab: Lab) -> None:
     if not all(lab.on_all("docker image ls --quiet postgres").values()):
         lab.play(ROOT / "tests/compose/images.yml", archive=str(images.archive()))

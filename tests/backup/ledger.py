@@ -4,8 +4,6 @@
 
 """An application with PostgreSQL, a migration, and a web server with uploads."""
 
-from __future__ import annotations
-
 import shlex
 from typing import Any
 

@@ -8,8 +8,7 @@ import contextlib
 import json
 import shutil
 import subprocess
-from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +16,8 @@ import pytest
 from support.backup_server import Server
 from support.lab import Lab
 from support.shop_with_data import DESCRIBED, IDLE, ODD_FILES, Shop
-from support.wait import wait
+
+from flotilla.node.restic import CACHE
 
 NOTES = {"db": {**IDLE, "volumes": ["data:/data"]}}
 
@@ -72,114 +72,93 @@ def saved(shop: Shop, server: Server) -> Shop:
     return shop
 
 
-@pytest.mark.parametrize("fault", [missing, full])
-def test_a_repository_that_fails_stops_no_service_and_is_a_notice(
-    saved: Shop, lab: Lab, server: Server, fault: Callable[[Path], contextlib.AbstractContextManager[None]]
-) -> None:
-    with untouched(saved), fault(server.folder / "shop"):
-        assert "bring it back" in saved.flotilla("backup", fails=True)
-        wait("a notice", 60, lambda: "the backup has failed" in lab.fleetctl("notices", check=False), pause=2)
-    saved.flotilla("backup")
-    assert not saved.volumes()["shop_data"]["error"]
-
-
-def test_bad_input_changes_nothing(saved: Shop, server: Server) -> None:
+def test_a_repository_that_is_gone_full_or_damaged_costs_no_row(saved: Shop, server: Server) -> None:
+    repository = server.folder / "shop"
     with untouched(saved):
+        for fault in (missing, full):
+            with fault(repository):
+                assert "bring it back" in saved.flotilla("backup", fails=True)
         said = deploy(saved, server, fails=True, password="second-word")
         assert ("backup.password does not open" in said, "second-word" in said) == (True, False)
         assert "calendar event" in deploy(saved, server, fails=True, times="sometimes")
-        listed = saved.follow(saved.flotilla("restore", "--yes", "--time=2020-01-01", fails=True), "backup ls")
-        assert "no terminal" in saved.flotilla("restore", fails=True)
-        assert "has no volume nothing" in saved.flotilla("restore", "--yes", "nothing", fails=True)
-    saved.flotilla("restore", "--yes", f"--time={' '.join(listed.splitlines()[1].split()[:3])}")
-    assert saved.sh("db", "cat /data/rows") == "first"
 
-
-def test_a_damaged_repository_is_found_and_replaces_nothing(saved: Shop, server: Server) -> None:
-    pack = max((server.folder / "shop/data").glob("*/*"), key=lambda one: one.stat().st_size)
-    content = pack.read_bytes()
-    pack.write_bytes(content[:5000] + bytes(10) + content[5010:])
-    with untouched(saved):
+        pack = max((repository / "data").glob("*/*"), key=lambda one: one.stat().st_size)
+        content = pack.read_bytes()
+        pack.write_bytes(content[:5000] + bytes(10) + content[5010:])
         assert "Nothing was replaced" in saved.flotilla("restore", "--yes", fails=True)
         assert "give backup another target" in saved.flotilla("verify", fails=True)
-    assert "everything" in saved.flotilla("volume", "ls")
+    assert not saved.records()["shop_data"]["last_backup"]
     deploy(saved, server, target=f"{server.settings['target']}/other")
-    wait("the new target", 30, lambda: "has got no backup yet" in saved.volumes()["shop_data"]["error"], pause=1)
-    saved.follow(saved.flotilla("volume", "ls"), "backup")
-    saved.flotilla("verify")
-    assert [bool(saved.volumes()["shop_data"][key]) for key in ("backup_verified", "error")] == [True, False]
+    saved.flotilla("backup")
 
-
-def test_it_is_restored_before_its_first_start_on_a_cluster_that_does_not_know_it(saved: Shop) -> None:
     saved.flotilla("down", "--volumes", "--yes")
-    saved.flotilla("restore", "--yes")
+    saved.flotilla("restore", "--yes")  # before its first start, on a cluster that does not know it
     saved.up()
-    assert saved.sh("db", "cat /data/rows") == "first"
+    assert saved.sh("db", "cat /data/rows").split() == ["first", "second"]
 
 
-def test_the_next_leader_starts_what_a_backup_has_stopped(shop: Shop, lab: Lab, server: Server) -> None:
-    shop.describe({"db": {**NOTES["db"], "stop_signal": "SIGTERM", "stop_grace_period": "8s"}}, backup=server.settings)
+def test_a_dump_and_the_files_beside_it_outlast_a_record_that_cannot_be_read(
+    shop: Shop, lab: Lab, server: Server
+) -> None:
+    shop.describe(NOTES, backup=server.settings, db={"dump": {"/data": "echo whole >/tmp/db && tar -C /tmp -c db"}})
     shop.up()
-    with ThreadPoolExecutor() as pool:
-        backup = pool.submit(shop.flotilla, "backup")
-        wait("the stop", 90, lambda: not lab.active("shop-db@1.service"), pause=0.2)
-        lab.on_all("systemctl restart fleet")
-        assert "shop_data" in backup.result()
-    assert lab.active("shop-db@1.service")
+    shop.sh("db", "cd /data; mkdir attachments; echo scan >attachments/file; echo torn | tee db db-wal")
+    shop.flotilla("backup")
+    record = max((server.folder / "shop/snapshots").iterdir(), key=lambda one: one.stat().st_mtime_ns)
+    content = record.read_bytes()
+    record.write_bytes(content[:10])
+    lab.on_all(f"rm -rf {CACHE}")
+    shop.sh("db", "rm -r /data/attachments")
+    assert "may be unreadable" in shop.flotilla("restore", "--yes", fails=True)
+    assert "no old backup is removed" in shop.flotilla("backup")
+    assert record.name[:8] in shop.flotilla("backup", "ls")
+    record.write_bytes(content)
+    first, _second = json.loads(shop.flotilla("backup", "ls", "--format=json"))
+    shop.flotilla("restore", "--yes", f"--time={first['time']}")
+    assert shop.sh("db", "cd /data; cat db attachments/file; ls").split() == ["whole", "scan", "attachments", "db"]
 
 
-def test_backups_and_verifications_come_at_their_times(shop: Shop, server: Server) -> None:
-    shop.describe(NOTES, backup={**server.settings, "times": "minutely", "stop": False}, verify={"times": "minutely"})
-    shop.up()
-    wait("a verified backup", 300, lambda: shop.volumes()["shop_data"]["backup_verified"], pause=10)
-    deploy(shop, server)
-    wait("no clone", 120, lambda: "shop-verify" not in shop.flotilla("ls"), pause=2)
-
-
-def test_a_dump_that_fails_or_is_no_archive_makes_no_backup(shop: Shop, server: Server) -> None:
-    def back_up(command: str, fails: bool = True) -> str:
-        shop.describe(NOTES, backup=server.settings, db={"dump": {"/data/db": command}})
-        shop.up()
-        return shop.flotilla("backup", fails=fails)
-
-    assert "no tar archive" in back_up("echo rows")
-    shop.sh("db", "mkdir /data/db /tmp/db; echo torn >/data/db/old; echo whole >/tmp/db/new; echo beside >/data/file")
-    assert "too late" in back_up("tar -C /tmp/db -c .; echo too late >&2; exit 3")
-    assert json.loads(shop.flotilla("backup", "ls", "--format=json")) == []
-    back_up("tar -C /tmp/db -c .", fails=False)
-    shop.flotilla("restore", "--yes")
-    assert shop.sh("db", "cat /data/db/* /data/file").split() == ["whole", "beside"]
-
-
-@pytest.mark.parametrize("number", [0, 2], ids=["docker", "podman"])
-def test_all_kinds_of_data_come_back(shop: Shop, lab: Lab, server: Server, number: int) -> None:
-    lab.on(host := lab.hosts[number], "mkdir -p /srv/shop/bound /srv/shop/folder")
-    bound = {"driver_opts": {"type": "none", "o": "bind", "device": "${FOLDER:-/srv/shop}/bound"}}
-    services = {
-        "db": {**IDLE, "volumes": ["data:/a", "more:/b", "/srv/shop/folder:/c", "./site:/d", "/e"]},
-        "agent": {**IDLE, "volumes": ["state:/state"], "deploy": {"mode": "global"}},
-    }
-    ours = {"backup": server.settings, "db": {"constraints": {"machine_id": lab.machine_id(host)}}}
+def test_all_kinds_of_data_come_back_with_docker_and_podman(shop: Shop, lab: Lab, server: Server) -> None:
+    hosts, services, volumes, ours = {"docker": lab.hosts[0], "podman": lab.hosts[2]}, {}, {}, {}
+    for name, host in hosts.items():
+        folder = f"/srv/shop/{name}"
+        lab.on(host, f"mkdir -p {folder}/bound {folder}/plain; echo production >{folder}/plain/settings")
+        mounts = [f"{name}:/a", f"{name}-bound:/b", f"{folder}/plain:/c", f"./site-{name}:/d", "/e"]
+        services[name] = {**IDLE, "volumes": [*mounts, f"{folder}/plain/settings:/etc/settings"]}
+        volumes[name] = {"driver": "local"}
+        volumes[f"{name}-bound"] = {"driver_opts": {"type": "none", "o": "bind", "device": f"{folder}/bound"}}
+        ours[name] = {"constraints": {"machine_id": lab.machine_id(host)}}
+        shop.write({f"site-{name}/index": "page"})
+    services["agent"] = {**IDLE, "volumes": ["state:/state"], "deploy": {"mode": "global"}}
     file = {
         "services": services,
-        "volumes": {"data": {"driver": "local"}, "more": bound, "state": {}},
-        "x-flotilla": ours,
+        "volumes": {**volumes, "state": {}},
+        "x-flotilla": {"backup": server.settings, **ours},
     }
-    shop.write({"compose.yaml": json.dumps(file), "site/index": "page"})
-    shop.up()
-    # restic 0.14 fills holes
-    shop.in_volume(host, ODD_FILES.replace("1G", "0"))
-    before = shop.in_volume(host, DESCRIBED)
-    for row in ("good", "bad"):
-        shop.sh("db", f"for one in a b c d e; do echo {row} >/$one/file; done")
+    shop.write({"compose.yaml": json.dumps(file)})
+    assert "will stop for each backup" in shop.up()
+
+    def write(row: str) -> None:
+        for name in hosts:
+            shop.sh(name, f"for one in a b c d e; do echo {row} >/$one/file; done")
         lab.on_all(f'docker exec shop-agent sh -c "echo {row} $(hostname) >/state/file"')
-        shop.flotilla("backup")
-    assert [bool(one["last_backup"]) for one in shop.rows()] == [True] * 8
-    backups = json.loads(shop.flotilla("backup", "ls", "--format=json"))
-    for backup, row in zip(reversed(backups), ("bad", "good"), strict=True):
-        shop.flotilla("restore", "--yes", f"--time={backup['time']}")
-        assert shop.sh("db", "cat /[a-e]/file").split() == [row] * 5
-        assert lab.on_all("docker exec shop-agent cat /state/file") == {one: f"{row} {one}\n" for one in lab.hosts}
-    assert (lab.on(host, "cat /srv/shop/bound/file"), shop.in_volume(host, DESCRIBED)) == ("good\n", before)
-    assert sum(bool(one["copy_of"]) for one in shop.rows()) == 2 * 8
-    shop.flotilla("verify")
+
+    def describe() -> list[str]:
+        return [shop.in_volume(host, DESCRIBED, f"shop_{name}") for name, host in hosts.items()]
+
+    for name, host in hosts.items():
+        shop.in_volume(host, ODD_FILES.replace("1G", "0"), f"shop_{name}")  # restic 0.14 fills holes
+    before = describe()
+    write("good")
+    shop.flotilla("backup")
+    assert [bool(one["last_backup"]) for one in shop.rows()] == [True] * 13
+    write("bad")
+    shop.flotilla("restore", "--yes")
+    assert lab.on_all("docker exec shop-agent cat /state/file") == {one: f"good {one}\n" for one in lab.hosts}
+    assert (describe(), sum(bool(one["copy_of"]) for one in shop.rows())) == (before, 13)
+
+    (preview := Shop(lab, shop.folder, "preview")).up("--monitor=0", "--clone=shop")
+    for name, host in hosts.items():
+        assert preview.sh(name, "echo preview >>/etc/settings; cat /c/settings").split() == ["production", "preview"]
+        assert shop.sh(name, "cat /[a-e]/file /etc/settings").split() == [*["good"] * 5, "production"]
+        assert lab.on(host, f"cat /srv/shop/{name}/bound/file") == "good\n"

@@ -4,8 +4,8 @@
 
 """A generated history on real hosts: no row is lost unsaid, and where a standby is shown, a kill is survived.
 
-Each event happens once, in an order that ``TEST_SEED`` draws. ``tests/fleet/test_volume_histories.py`` has many more
-histories, with dictionaries for disks.
+Each event happens once, in an order that ``TEST_SEED`` draws; the kill is last.
+``tests/fleet/test_volume_histories.py`` has many more histories, with dictionaries for disks.
 """
 
 import random
@@ -38,7 +38,7 @@ class History:
         """Return when a volume that was set aside has all rows."""
 
         def read_all() -> list[list[str]]:
-            kept = (one for one in self.shop.rows() if ".aside-" in one["name"] and one["present"])
+            kept = (one for one in self.shop.records().values() if ".aside-" in one["name"] and one["present"])
             return [self.shop.in_volume(one["machine"], "cat rows", one["name"]).split() for one in kept]
 
         wait("the replaced rows", 120, lambda: self.rows in read_all(), pause=3)
@@ -75,11 +75,6 @@ class History:
         assert "shop_data.standby" in self.shop.flotilla("volume", "ls")
         self.shop.up()
 
-    def clone(self) -> None:
-        (clone := Shop(self.lab, self.shop.folder, "preview")).up("--clone=shop", "--monitor=0")
-        assert clone.sh("db", "cat /data/rows; rm /data/rows").split() == self.rows
-        clone.flotilla("down", "--yes")
-
     def restore_etcd(self) -> None:
         (snapshot,) = (self.shop.folder / "snapshots").rglob("*.snapshot")
         self.lab.play("etcd_restore.yml", etcd_restore_snapshot=str(snapshot), etcd_confirm="flotilla")
@@ -89,7 +84,7 @@ def test_a_generated_history(shop: Shop, server: Server) -> None:
     shop.describe({"db": {**IDLE, "volumes": ["data:/data"]}}, backup=server.settings, db={"standby": "1h"})
     shop.up()
     own = History(shop, random.Random(SEED))
-    events = [own.kill, own.restore, own.wipe_standby, own.prune, own.move, own.redeploy, own.clone, own.restore_etcd]
+    events = [own.restore, own.wipe_standby, own.prune, own.move, own.redeploy, own.restore_etcd]
     for event in (*own.choices.sample(events, len(events)), own.kill):
         print(event.__name__)
         own.write(event.__name__)

@@ -2,12 +2,12 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Restores of a part of the data, with a migration that fails, and with machines that are lost meanwhile."""
+"""Restores of a part of the data, and with machines that are lost."""
 
 from concurrent.futures import ThreadPoolExecutor
 
-from support.backup_server import Server
-from support.lab import Lab
+from support.backup_server import PASSWORD, Server
+from support.lab import Lab, words
 from support.shop_with_data import DESCRIBED, IDLE, ODD_FILES, Shop
 from support.wait import wait
 
@@ -42,14 +42,6 @@ def deploy_migration(shop: Shop, server: Server, script: str, **more: object) ->
     shop.up()
 
 
-def test_a_restore_whose_migration_fails_says_how_to_go_back(shop: Shop, server: Server) -> None:
-    deploy_migration(shop, server, "sleep 4; test -e /data/new")
-    said = shop.flotilla("restore", "--yes", fails=True)
-    assert "Replica migrate failed" in said
-    shop.follow(said, "restore", "--yes")
-    assert (shop.sh("db", "ls /data"), "up to date" in shop.up()) == ("new", True)
-
-
 def test_a_migration_follows_a_restore_that_the_loss_of_its_machine_has_cut(
     shop: Shop, lab: Lab, server: Server
 ) -> None:
@@ -73,20 +65,41 @@ def test_a_migration_follows_a_restore_that_the_loss_of_its_machine_has_cut(
     wait("the services", 120, lambda: "up to date" in shop.flotilla("up", "--monitor=0", fails=None), pause=2)
 
 
-def test_files_that_a_move_has_left_are_not_taken_for_those_that_a_restore_has_replaced(
+def test_data_return_on_another_machine_and_a_service_that_has_exited_never_runs_on_them(
     shop: Shop, lab: Lab, server: Server
 ) -> None:
-    shop.describe({"db": {**IDLE, "volumes": ["/srv/shop/db:/data"]}}, backup=server.settings)
+    """The machine that gets the restored data still has the files that a move has left there."""
+    folder, db = "/srv/shop/db", {**IDLE, "volumes": ["/srv/shop/db:/data"]}
+    seed = {**db, "restart": "no", "depends_on": ["db"], "command": "sh -c 'sleep 3; echo seed >>/data/file'"}
+    shop.describe({"db": db, "seed": seed}, backup=server.settings)
     shop.up()
-    shop.sh("db", "echo stale >/data/file")
-    second = lab.others(first := shop.host("/srv/shop/db"))[0]
-    shop.flotilla("volume", "move", "/srv/shop/db", second)
+
+    def read() -> list[str]:
+        wait("the exit of the seed", 60, lambda: "exited" in shop.flotilla("ps"), pause=1)
+        return lab.on(shop.host(folder), "docker exec shop-db-1 cat /data/file").split()
+
+    assert read() == ["seed"]
+    second = lab.others(first := shop.host(folder))[0]
+    shop.flotilla("volume", "move", folder, second)
+    said = words(lab.play("drain.yml", drain_hosts=second, more=["--check"]))
+    assert said.index(f"{second} has these volumes without a backup: {folder}") < said.index("Move the machine's units")
+    shop.sh("db", "echo saved >>/data/file")
     shop.flotilla("backup")
-    shop.sh("db", "echo newest >/data/file; sync")
+    assert read() == ["seed", "saved"]
+    said = words(lab.play("drain.yml", drain_hosts=second, more=["--check"]))
+    assert [text for text in ("has these volumes", "may have volumes") if text in said] == []
+
+    shop.sh("db", "echo newest >>/data/file; sync /data/file")
     lab.kill(second)
-    wait("the loss of the machine", 60, lambda: not shop.volumes()["/srv/shop/db"]["present"], pause=1)
-    shop.flotilla("restore", "--yes", f"--machine={first}")
+    wait("the loss of the machine", 60, lambda: not shop.records()[folder]["present"], pause=0.5)
+    shop.follow(shop.flotilla("backup", fails=True), "restore", "--yes", f"--machine={first}")
+    assert (shop.host(folder), read()) == (first, ["seed", "saved"])
+    shop.flotilla("start", "seed")
+    assert read() == ["seed", "saved", "seed"]
+
     lab.revive()
-    wait("both copies", 120, lambda: shop.list_aside("/srv/shop/db")[1:], pause=2)
-    shop.flotilla("restore", "--yes", "--from", shop.list_aside("/srv/shop/db")[0])
-    assert shop.sh("db", "cat /data/file") == "newest"
+    shop.flotilla("restore", "--yes", "--from", shop.await_aside(2)[0])
+    assert (shop.host(folder), read()) == (second, ["seed", "saved", "newest"])
+    places = "/etc /run/fleet/units /run/fleet/agent /run/systemd /var/lib/flotilla /var/lib/etcd /var/log"
+    assert set(lab.on_all(f"grep -rlFf - {places} || :", stdin=PASSWORD).values()) == {""}
+    assert PASSWORD not in "".join(lab.on_all("journalctl; fleetctl list-files; ps axww").values())

@@ -15,6 +15,7 @@ import pytest
 
 from support import go_programs
 from support.lab import Lab
+from support.restic_repository import create_repository
 from support.wait import wait
 
 PORT, PASSWORD = 8000, "first-word"
@@ -45,5 +46,7 @@ def serve_backups(lab: Lab, folder: Path) -> Iterator[Server]:
 
 @pytest.fixture
 def server(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    """A server that has an empty repository for the application shop."""
     with serve_backups(lab, tmp_path_factory.mktemp("repositories")) as made:
+        create_repository(made.folder / "shop", PASSWORD)
         yield made

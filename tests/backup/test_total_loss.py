@@ -5,13 +5,14 @@
 """All machines are lost. The cluster's secrets, a snapshot of etcd and the backups are left."""
 
 import json
+import shutil
 import subprocess
 from pathlib import Path
 
+import pytest
 from support.backup_server import Server, serve_backups
 from support.lab import Lab, words
 from support.project_folder import Project
-from support.restored import restore
 from support.shop_with_data import IDLE, Shop
 from support.wait import wait
 
@@ -46,11 +47,12 @@ def page(lab: Lab, folder: Path) -> set[str]:
     return {subprocess.run(one, capture_output=True, text=True, check=False).stdout for one in asked}
 
 
-def test_one_playbook_brings_all_back_on_new_machines(tmp_path: Path) -> None:
+@pytest.mark.destructive
+def test_one_playbook_brings_all_back_on_new_machines(lab: Lab, tmp_path: Path) -> None:
     subject = ("-subj", f"/CN={SITE}", "-addext", f"subjectAltName=DNS:{SITE}")
     files = ("-keyout", str(tmp_path / "site.key"), "-out", str(tmp_path / "site.crt"))
     subprocess.run(["openssl", "req", "-x509", "-nodes", *subject, *files], capture_output=True, check=True)
-    with restore(tmp_path) as lab, serve_backups(lab, tmp_path / "repositories") as server:
+    with serve_backups(lab, tmp_path / "repositories") as server:
         project = Project(lab, tmp_path / "shop")
         project.write(describe(server, (tmp_path / "site.crt").read_text(), (tmp_path / "site.key").read_text()))
         project.flotilla("secret", "set", "--generate", "KEY")
@@ -69,6 +71,7 @@ def test_one_playbook_brings_all_back_on_new_machines(tmp_path: Path) -> None:
         lost = {lab.machine_id(host) for host in lab.hosts}
 
         lab.down()
+        shutil.rmtree(lab.folder / "host_vars")  # all new machines have docker
         lab.up()
         assert not lost & {lab.machine_id(host) for host in lab.hosts}
         given = {"etcd_restore_snapshot": str(snapshot), "etcd_confirm": "flotilla"}
