@@ -430,6 +430,26 @@ def test_scale_stop_and_start(shop: Shop) -> None:
     assert len(shop.cluster.running()) == 3
 
 
+def test_start_brings_up_dependencies_and_fails_without_replicas(shop: Shop) -> None:
+    shop.up(1, "db: {image: db}, other: {image: x}, none: {image: x, scale: 0}", "depends_on: [db]")
+    shop.ok("stop")
+    shop.ok("start", "web")
+    assert sorted(shop.cluster.running()) == ["shop-db@1.service", *WEB]
+    assert "flotilla scale" in shop.refused("start", "none")
+
+
+def test_a_version_that_exits_well_while_it_is_watched_is_rolled_back(shop: Shop) -> None:
+    async def exit_web() -> None:
+        (machine,) = (one for one in shop.cluster.machines if WEB[1] in one.systemd.active)
+        machine.agent.on_state(WEB[1], ActiveState("", "active", "exited"))
+
+    shop.up(1)
+    shop.up(2, monitor=600)
+    shop.cluster.run(exit_web())
+    shop.cluster.until("deployed", "rolled-back")
+    assert "was rolled back: Replica web-2 exited" in shop.notices()[0]
+
+
 def test_ls_counts_stopped_and_exited_replicas_as_down(shop: Shop) -> None:
     def read_count() -> str:
         return shop.ok("ls").splitlines()[1].split()[1]

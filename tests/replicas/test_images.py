@@ -9,6 +9,7 @@ import subprocess
 from argparse import Namespace
 from contextlib import closing
 
+import pytest
 from support import debian
 from support.on_one_host import Project, script
 from support.wait import wait
@@ -55,6 +56,7 @@ def test_the_same_result_restarts_nothing_and_a_full_disk_loses_only_unneeded_im
     assert [name in left for name in ("old:1", "new:1", before["Config"]["Image"])] == [False, True, True]
 
 
+@pytest.mark.parametrize("project", ["docker"], indirect=True)
 def test_the_supervisor_pulls_an_image_that_no_machine_has_any_more(project: Project) -> None:
     name, host = "127.0.0.1:5000/web:1", project.host
     with (debian.unpack("docker-registry") / "usr/bin/docker-registry").open("rb") as program:

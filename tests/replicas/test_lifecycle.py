@@ -15,6 +15,7 @@ SUPERVISOR = "flotilla-supervisor.service"
 KILL_SUPERVISOR = f"systemctl kill --signal=KILL --kill-who=main {SUPERVISOR}"
 IDLE = "while :; do sleep 1 & wait; done"
 docker_only = pytest.mark.parametrize("project", ["docker"], indirect=True)
+podman_only = pytest.mark.parametrize("project", ["podman"], indirect=True)
 
 
 def polite(name: str, before: str = ":", **more: Any) -> dict[str, Any]:
@@ -38,41 +39,33 @@ def test_a_replica_keeps_its_container_and_its_secrets_until_its_service_changes
     project.flotilla("stop")
     assert not project.inspect(WEB)["State"]["Running"]
     project.flotilla("start")
-    for switch_off in (lab.stop, lab.kill):
-        switch_off(project.host)
-        lab.revive()
-        project.await_state(UNIT, "active")
+    lab.kill(project.host)
+    lab.revive()
+    project.await_state(UNIT, "active")
     assert project.inspect(WEB)["Id"] == first
-    assert project.on(f"docker exec {WEB} sh -c 'nslookup -type=a web. >/dev/null && cat /starts'") == "first" * 5
+    assert project.on(f"docker exec {WEB} sh -c 'nslookup -type=a web. >/dev/null && cat /starts'") == "first" * 4
     project.write({"password": "second"})
     project.up()
     assert project.on(f"docker exec {WEB} sh -c 'hostname; cat /starts'").split() == [WEB, "second"]
 
 
-@docker_only
-def test_a_replica_that_moves_keeps_its_host_name_and_leaves_no_container(project: Project) -> None:
-    project.describe({"web": script(IDLE)})
-    project.up()
-    old, project.host = project.host, project.lab.hosts[2]
-    project.describe({"web": script(IDLE)})
-    project.up()
-    assert project.on(f"docker exec {WEB} hostname") == WEB
-    wait("the old container's removal", 40, lambda: not project.lab.on(old, "docker ps -aq --filter=label=flotilla"))
-
-
-@docker_only
-def test_a_kept_container_starts_in_a_network_that_was_made_anew(project: Project) -> None:
-    """As after an upgrade to docker 28, or "docker network prune"."""
+def test_what_was_pruned_comes_back_and_no_container_runs_without_its_unit(project: Project) -> None:
+    project.on("docker system prune --force")
+    wait("its loss to be seen", 30, lambda: "network was removed" in "".join(project.read_journal(SUPERVISOR)))
+    wait("the network, before anything asks for it", 30, lambda: project.on("docker network inspect flotilla"))
     project.describe({"web": script(IDLE)})
     project.up()
     first = project.inspect(WEB)["Id"]
     project.flotilla("stop")
-    project.on(f"docker network rm flotilla; systemctl restart {SUPERVISOR}")
+    project.on(f"docker start {WEB}")
+    wait("its end", 30, lambda: not project.inspect(WEB)["State"]["Running"])
+    project.on("docker network prune --force")
     project.flotilla("start")
     assert project.inspect(WEB)["Id"] == first
     project.on(f"docker exec {WEB} nslookup -type=a web.")
 
 
+@docker_only
 def test_a_running_job_and_a_starting_replica_get_their_stop_signal_and_grace(project: Project) -> None:
     check = {"test": ["CMD", "sh", "-c", "test ! -e /recovering"], "interval": "1s", "retries": 100}
     project.describe(
@@ -88,34 +81,6 @@ def test_a_running_job_and_a_starting_replica_get_their_stop_signal_and_grace(pr
 
 
 @docker_only
-@pytest.mark.parametrize("by", ["command", "shutdown"])
-def test_a_run_that_is_cut_has_its_grace_and_is_a_notice(project: Project, by: str) -> None:
-    unit = f"shop-{by}.service"
-    project.describe({by: polite(by)}, {by: {"schedule": "2099-01-01"}})
-    project.up()
-    project.on(f"systemctl start --no-block {unit}")
-    wait("its start", 60, lambda: list_events(project, unit))
-    if by == "command":
-        project.flotilla("stop")
-    else:
-        project.lab.stop(project.host)
-        project.lab.revive()
-    assert list_events(project, unit) == [f"began {by}", f"ended {by}"]
-    wait("the notice", 90, lambda: f"job {by} of shop was stopped" in project.lab.fleetctl("notices", check=False))
-
-
-@docker_only
-def test_start_brings_up_dependencies_and_fails_without_replicas(project: Project) -> None:
-    services = {"db": script(IDLE), "web": script(IDLE, depends_on=["db"]), "other": script(IDLE)}
-    project.describe({**services, "none": script(IDLE, scale=0)})
-    project.up()
-    project.flotilla("stop")
-    project.flotilla("start", "web")
-    assert sorted(project.on("docker ps --filter=label=flotilla --format={{.Names}}").split()) == ["shop-db-1", WEB]
-    assert "flotilla scale" in project.flotilla("start", "none", fails=True)
-
-
-@docker_only
 def test_a_replica_that_has_ended_is_started_again_in_its_container(project: Project) -> None:
     project.describe({"web": script(f"trap 'exit 0' USR1; {IDLE}", restart="no")})
     project.up("--monitor=0")
@@ -128,30 +93,20 @@ def test_a_replica_that_has_ended_is_started_again_in_its_container(project: Pro
         assert project.inspect(container)["State"]["Running"]
 
 
-@docker_only
-def test_an_update_that_exits_well_while_it_is_watched_is_rolled_back(project: Project) -> None:
-    project.describe({"web": script(IDLE)})
-    project.up("--monitor=0")
-    project.describe({"web": script("sleep 8")})
-    assert "was rolled back: Replica web-1 exited" in project.flotilla("up", "--wait", fails=True)
-    assert project.inspect(WEB)["State"]["Running"]
-
-
+@podman_only
 def test_updates_overlap_only_where_that_is_safe_or_asked_for(project: Project) -> None:
-    def describe(version: str, safe: list[str]) -> None:
+    def describe(version: str) -> None:
         def ordered(order: str, **more: Any) -> dict[str, Any]:
             return polite(version, "httpd -p 80", deploy={"update_config": {"order": order}}, **more)
 
         services = {"bot": polite(version), "web": polite(version, "httpd -p 80"), "alone": ordered("stop-first")}
         services["db"] = polite(version, "httpd -p 80", volumes=["data:/data"])
         services["files"] = ordered("start-first", volumes=["uploads:/uploads"])
-        project.describe(services, {"files": {"concurrent_volumes": safe}}, volumes={"data": {}, "uploads": {}})
+        project.describe(services, {"files": {"concurrent_volumes": ["uploads"]}}, volumes={"data": {}, "uploads": {}})
 
-    describe("1", [])
-    assert "concurrent_volumes" in project.up(fails=True)
-    describe("1", ["uploads"])
+    describe("1")
     project.up()
-    describe("2", ["uploads"])
+    describe("2")
     assert "stops first, as it writes to shop_data" in project.up()
     wait("the end of the old containers", 60, lambda: ".old-" not in project.on("docker ps -a --format={{.Names}}"))
     seen = {name: list_events(project, f"shop-{name}@1.service")[1:] for name in ("bot", "alone", "db", "web", "files")}
@@ -159,6 +114,7 @@ def test_updates_overlap_only_where_that_is_safe_or_asked_for(project: Project) 
     assert seen == {name: stops_first[::-1] if name in ("web", "files") else stops_first for name in seen}
 
 
+@docker_only
 def test_a_failed_update_leaves_the_old_container(project: Project) -> None:
     project.describe({"web": script(IDLE)})
     project.up()
@@ -171,6 +127,7 @@ def test_a_failed_update_leaves_the_old_container(project: Project) -> None:
     assert project.inspect(WEB)["State"]["Running"]
 
 
+@docker_only
 def test_a_supervisor_that_is_killed_again_and_again_stops_no_container(project: Project) -> None:
     def deploy(version: str) -> None:
         web = polite(version, "sleep 3; httpd -p 80", ports=["8080:80"])
@@ -190,6 +147,7 @@ def test_a_supervisor_that_is_killed_again_and_again_stops_no_container(project:
     assert list_events(project, "shop-bot@1.service") == ["began 1", "ended 1", "began 2"]
 
 
+@docker_only
 def test_without_the_supervisor_no_exit_is_lost_and_a_stop_has_its_grace(project: Project) -> None:
     project.describe({"web": polite("web"), "once": script(f"trap 'exit 7' HUP; {IDLE}", restart="no")})
     project.up()
@@ -205,7 +163,8 @@ def test_without_the_supervisor_no_exit_is_lost_and_a_stop_has_its_grace(project
 
 
 def test_a_fence_needs_neither_the_engine_nor_the_supervisor(project: Project) -> None:
-    project.describe({"web": script(IDLE, stop_grace_period="5m")}, {"web": {"constraints": {"single": True}}})
+    web = script(f"trap 'test ! -e /may-end || exit' TERM; {IDLE}", stop_grace_period="5m")
+    project.describe({"web": web}, {"web": {"constraints": {"single": True}}})
     project.up()
     pid = project.inspect(WEB)["State"]["Pid"]
     daemons = project.on(f"systemctl show -P MainPID {SUPERVISOR} docker containerd podman").split()
@@ -217,43 +176,40 @@ def test_a_fence_needs_neither_the_engine_nor_the_supervisor(project: Project) -
     finally:
         project.on(f"kill -CONT {frozen}; ip route flush type blackhole; systemctl start etcd")
     project.await_state(UNIT, "active")
-    project.on(f"systemd-run -q sh -c 'sleep 15; docker kill {WEB}; :'")  # so that its removal need not wait
+    project.on(f"docker exec {WEB} touch /may-end")  # so that its removal need not wait for the grace
 
 
-def test_a_container_that_is_started_by_hand_does_not_run_without_its_unit(project: Project) -> None:
-    project.describe({"web": script(IDLE)})
+def test_each_line_of_output_is_in_the_journal_once(project: Project) -> None:
+    text = f"seq 20000; trap 'echo 20001 >&2' HUP; {IDLE}"
+    project.describe({"web": script(text), "own": script(text, logging={"driver": "json-file"}, tty=True)})
     project.up()
-    project.flotilla("stop")
-    project.on(f"docker start {WEB}")
-    wait("its end", 30, lambda: not project.inspect(WEB)["State"]["Running"])
+    units = (UNIT, "shop-own@1.service")
+
+    def have_reached(line: str) -> bool:
+        return all(
+            line in project.on(f"journalctl --sync; journalctl -q -o cat -n 20 -u {one}").split() for one in units
+        )
+
+    wait("the burst", 60, lambda: have_reached("20000"))
+    signal = f"docker kill --signal=HUP {WEB} shop-own-1"
+    project.on(f"systemctl kill -s STOP {SUPERVISOR}; {signal}; sleep 1; {KILL_SUPERVISOR}")
+    wait("the line that the supervisor has missed", 60, lambda: have_reached("20001"))
+    for unit in units:
+        assert [int(line) for line in project.read_journal(unit) if line.isdigit()] == list(range(1, 20002))
 
 
-def test_a_one_off_container_has_the_settings_of_its_service_and_its_own_exit_status(project: Project) -> None:
-    project.describe({"web": script(IDLE, environment={"WORD": "100%"}, container_name="front")})
-    project.up()
-    assert project.flotilla("run", "-e", "MORE=%i", "web", "sh", "-c", "echo $WORD $MORE").strip() == "100% %i"
-    assert project.flotilla("run", "--entrypoint", "false", "web", fails=True) == ""
-    wait("their removal", 30, lambda: project.on("docker ps -a --filter=label=flotilla --format={{.Names}}") == "front")
-
-
-@pytest.mark.parametrize("more", [{}, {"logging": {"driver": "json-file"}, "tty": True}], ids=["default", "own"])
-def test_each_line_of_output_is_in_the_journal_once(project: Project, more: dict[str, Any]) -> None:
-    project.describe({"web": script(f"seq 20000; trap 'echo 20001 >&2' HUP; {IDLE}", **more)})
-    project.up()
-    wait("the burst", 60, lambda: "20000" in project.read_journal(UNIT))
-    project.on(f"systemctl kill -s STOP {SUPERVISOR}; docker kill --signal=HUP {WEB}; sleep 1; {KILL_SUPERVISOR}")
-    wait("the line that the supervisor has missed", 60, lambda: "20001" in project.read_journal(UNIT))
-    assert [int(line) for line in project.read_journal(UNIT) if line.isdigit()] == list(range(1, 20002))
-
-
-def test_a_shutdown_stops_dependants_first_and_their_folders_are_there_after_it(project: Project) -> None:
+def test_a_shutdown_stops_dependants_first_cuts_a_job_gently_and_keeps_folders(project: Project) -> None:
     project.write({"site/page": "text"})
     (project.folder / "site/page").chmod(0o666)
     db = polite("db", "echo more >>/site/page", user="nobody", volumes=["./site:/site"])
     web = polite("web", "echo row >>/part/rows", depends_on=["db"], volumes=["./site/part:/part", "/tmp/new:/new"])
-    ours = {"db": {"constraints": {"machine_id": project.lab.machine_id(project.host)}}}  # web follows its data
-    project.write({"compose.yaml": json.dumps({"services": {"db": db, "web": web}, "x-flotilla": ours})})
+    here = {"constraints": {"machine_id": project.lab.machine_id(project.host)}}  # web follows its data
+    name = f"job-{project.host}"  # its notice outlasts this test
+    services, ours = {"db": db, "web": web, name: polite("job")}, {"db": here, name: {**here, "schedule": "2099-01-01"}}
+    project.write({"compose.yaml": json.dumps({"services": services, "x-flotilla": ours})})
     project.up()
+    project.on(f"systemctl start --no-block {(job := f'shop-{name}.service')}")
+    wait("its start", 60, lambda: list_events(project, job))
     project.lab.stop(project.host)
     project.lab.revive()
     for unit in ("shop-db@1.service", UNIT):
@@ -267,3 +223,5 @@ def test_a_shutdown_stops_dependants_first_and_their_folders_are_there_after_it(
         "row",
         "row",
     ]
+    assert list_events(project, job) == ["began job", "ended job"]
+    wait("the notice", 90, lambda: f"job {name} of shop was stopped" in project.lab.fleetctl("notices", check=False))

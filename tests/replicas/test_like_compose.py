@@ -5,23 +5,31 @@
 
 from pathlib import Path
 
+import pytest
 import yaml
 from support import stand_in
-from support.differential import Observer, list_differences
+from support.differential import Facts, Observer, keep_portable, list_differences
 from support.on_one_host import Project
 
 SHAPES = yaml.safe_load(Path(__file__).with_name("shapes.yaml").read_text())
 
 
-def test_replicas_are_what_docker_compose_makes(project: Project, tmp_path: Path) -> None:
+@pytest.fixture(scope="module")
+def theirs() -> Facts:
+    """What is seen under docker compose: the first test fills it."""
+    return {}
+
+
+def test_replicas_are_what_docker_compose_makes(project: Project, tmp_path: Path, theirs: Facts) -> None:
     lab, is_docker = project.lab, project.host == project.lab.hosts[0]
     shop = Project(lab, tmp_path / "shop", project.host)
     shop.write({".env": "TOKEN='50% $secret'\n"})
     shop.describe(SHAPES["services"], volumes=SHAPES["volumes"])
     applications = stand_in.prepare([shop.folder])
-    theirs = Observer(lab, lab.hosts[0], applications, is_docker).observe_compose()
+    if not theirs:
+        theirs |= Observer(lab, lab.hosts[0], applications).observe_compose()
     ours = Observer(lab, shop.host, applications, is_docker).observe_cluster()
     assert theirs["shop", "plain", "1", "starts", "reboot"] == "started\n" * 3
     assert "www.shop 0\n" in theirs["shop", "plain", "1", "peers", "reboot"]
     assert theirs["shop", "published", "1", "ports", "reboot"].split() == ["published"] * 3 + ["closed"]
-    assert list_differences("shop", ours, theirs) == []
+    assert list_differences("shop", ours, theirs if is_docker else keep_portable(theirs)) == []

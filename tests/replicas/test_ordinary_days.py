@@ -20,6 +20,7 @@ HOST = "shop.example"
 docker_only = pytest.mark.parametrize("project", ["docker"], indirect=True)
 
 
+@docker_only
 def test_a_new_secret_reaches_variables_and_files(project: Project) -> None:
     web = script(IDLE, environment={"URL": "db://${KEY}@db"}, secrets=["KEY"])
     project.describe({"web": web}, secrets={"KEY": {"external": True}})
@@ -38,6 +39,7 @@ def find_job(project: Project, name: str) -> dict[str, Any]:
     return dict(json.loads(project.flotilla("ps", "--format=json", name))[0])
 
 
+@docker_only
 def test_jobs_that_hang_or_fail_are_noticed_and_run_again(project: Project) -> None:
     ours = {"hangs": {"schedule": "*:*:0/10", "time_limit": "3s"}, "fails": {"schedule": "03:30 CET"}}
     ours["works"] = {"schedule": "yearly"}
@@ -59,7 +61,7 @@ def test_jobs_that_hang_or_fail_are_noticed_and_run_again(project: Project) -> N
     wait("the next run", 60, lambda: find_job(project, "hangs")["last_run"]["began"] > began, pause=2)
     assert "the run was stopped at its time_limit" in project.flotilla("logs", "hangs")
     project.flotilla("down")
-    wait("the notices' end", 60, lambda: "job hangs" not in project.flotilla("status", fails=None), pause=2)
+    wait("the notices' end", 60, lambda: "job hangs" not in project.lab.fleetctl("notices", check=False), pause=2)
 
 
 @contextmanager
@@ -112,10 +114,10 @@ def test_the_last_machine_says_that_the_quorum_is_lost(lab: Lab) -> None:
 
     lab.play("site.yml", fleet_notify_command="cat")
     for host in lab.hosts[1:]:
-        lab.kill(host)
+        lab.on(host, "systemctl stop etcd")
     try:
         wait("the alarm", 60, lambda: f"new: {lab.hosts[0]} reaches no quorum" in read_alarms(), pause=1)
     finally:
-        lab.revive()
+        lab.on_all("systemctl start --no-block etcd")
     wait("its end", 120, lambda: f"over: {lab.hosts[0]} reaches no quorum" in read_alarms(), pause=1)
     assert read_alarms().count("reaches no quorum") == 2

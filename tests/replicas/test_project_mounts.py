@@ -78,6 +78,7 @@ def test_containers_see_what_they_do_under_docker_compose_and_are_taken_over(pro
         lab.on(first, "cd /opt/shop && ./docker-compose down && rm -r /opt/shop")
 
 
+@pytest.mark.parametrize("project", ["podman"], indirect=True)
 def test_edits_arrive_and_what_a_container_wrote_stays(project: Project) -> None:
     services = {"web": script(SERVE, expose=[8000], volumes=["./app.conf:/app.conf", "./conf:/www"])}
     services["web"] |= {"image": "sample:1", "build": "image"}

@@ -43,13 +43,25 @@ def read_until(terminal: int, text: bytes) -> None:
     wait(repr(text), 60, has_come)
 
 
-def test_commands_have_input_output_a_terminal_and_a_status(project: Project) -> None:
-    project.describe({"web": script(IDLE, environment={"WORD": "one"})})
+def test_commands_copies_and_ports_reach_a_container(project: Project, request: pytest.FixtureRequest) -> None:
+    # what a background job of a shell starts is deaf to Ctrl-C
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    request.addfinalizer(lambda: signal.signal(signal.SIGINT, before))
+    web = script(SERVER, environment={"WORD": "100%"}, volumes=["data:/data"], container_name="front")
+    project.describe({"web": web}, volumes={"data": {}})
     project.up()
+    check_input_output_terminal_and_status(project)
+    check_ctrl_c_ends_a_command_and_a_lost_client_does_not(project)
+    check_files_are_copied_and_a_port_is_forwarded(project)
+
+
+def check_input_output_terminal_and_status(project: Project) -> None:
+    assert project.flotilla("run", "-e", "MORE=%i", "web", "sh", "-c", "echo $WORD $MORE").strip() == "100% %i"
+    assert project.flotilla("run", "--entrypoint", "false", "web", fails=True) == ""
     data = os.urandom(3 * 2**20)
     for verb in (["exec"], ["run", "--rm"]):
         with running(project, *verb, "web", "sh", "-c", "cat; echo $WORD >&2; exit 7") as process:
-            assert (*process.communicate(data, 120), process.returncode) == (data, b"one\n", 7)
+            assert (*process.communicate(data, 120), process.returncode) == (data, b"100%\n", 7)
         assert "absent" in project.flotilla(*verb, "web", "absent", fails=True)
 
     ours, its = pty.openpty()
@@ -65,12 +77,7 @@ def test_commands_have_input_output_a_terminal_and_a_status(project: Project) ->
     os.close(its)
 
 
-def test_ctrl_c_ends_a_command_and_a_lost_client_does_not(project: Project, request: pytest.FixtureRequest) -> None:
-    # what a background job of a shell starts is deaf to Ctrl-C
-    before = signal.signal(signal.SIGINT, signal.default_int_handler)
-    request.addfinalizer(lambda: signal.signal(signal.SIGINT, before))
-    project.describe({"web": script(IDLE, volumes=["data:/data"])}, volumes={"data": {}})
-    project.up()
+def check_ctrl_c_ends_a_command_and_a_lost_client_does_not(project: Project) -> None:
     with running(project, "exec", "web", "sh", "-c", "echo began; exec sleep 4321") as process:
         assert process.stdout is not None
         assert process.stdout.readline() == b"began\n"
@@ -82,13 +89,11 @@ def test_ctrl_c_ends_a_command_and_a_lost_client_does_not(project: Project, requ
     with running(project, "run", "web", "sh", "-c", "echo began; sleep 5; touch /data/ended") as process:
         assert process.stdout is not None
         assert process.stdout.readline() == b"began\n"
-    wait("the removal", 60, lambda: project.on("docker ps -a --format '{{.Names}}'") == "shop-web-1")
+    wait("the removal", 60, lambda: project.on("docker ps -a --format '{{.Names}}'") == "front")
     assert project.flotilla("exec", "web", "ls", "/data") == "ended\n"
 
 
-def test_files_are_copied_and_a_port_is_forwarded(project: Project) -> None:
-    project.describe({"web": script(SERVER)})
-    project.up()
+def check_files_are_copied_and_a_port_is_forwarded(project: Project) -> None:
     project.write({"site/big": (data := os.urandom(5 * 2**20))})
     project.flotilla("cp", "site", "web:/www")
     project.flotilla("cp", "web:/www/site/big", "back")
@@ -102,11 +107,13 @@ def test_files_are_copied_and_a_port_is_forwarded(project: Project) -> None:
 
 
 @pytest.mark.parametrize("project", ["docker"], indirect=True)
-def test_logs_are_those_of_all_machines_that_ran_the_service(project: Project) -> None:
+def test_a_replica_that_moves_keeps_its_host_name_and_its_logs_and_leaves_no_container(project: Project) -> None:
     word, first = os.urandom(4).hex(), project.host
     for number, project.host in enumerate((first, project.lab.hosts[2])):  # noqa: B020
         project.describe({"web": script(f"echo {word} {number}; seq 20000; echo {word} again >&2; {IDLE}")})
         project.up()
+    assert project.on("docker exec shop-web-1 hostname") == "shop-web-1"
+    wait("the old container's removal", 40, lambda: not project.lab.on(first, "docker ps -aq --filter=label=flotilla"))
     lines = [f"{word} 0", f"{word} again", f"{word} 1", f"{word} again"]
     wait("all lines", 90, lambda: project.flotilla("logs", "--no-log-prefix", f"--grep={word}").splitlines() == lines)
     assert "pattern" in project.flotilla("logs", "--grep=(", fails=True)

@@ -252,6 +252,12 @@ class Observer:
         return self._observe_life(is_compose=False)
 
 
+def keep_portable(facts: Facts) -> Facts:
+    """Return those facts of docker that podman can have in common with it."""
+    subjects = {"name", "state", "is kept", "keeps its host name", "Healthcheck", "ports", *_QUESTIONS}
+    return {key: value for key, value in facts.items() if key[3] in subjects}
+
+
 def _has_no_check(known: Json) -> bool:
     return (known["Config"].get("Healthcheck") or {}).get("Test") in (None, ["NONE"])
 
