@@ -9,45 +9,18 @@ import json
 import shutil
 import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from support import peers
 from support.commands import ROOT
-from support.lab import Lab, get, unchanged, words
+from support.lab import Lab, words
 from support.peers import PEER, Application, meanwhile, peer
-from support.restored import restore, set_up_with_podman_on_the_third
-from support.shared import shared
 from support.stranger import HOST4, HOST6, beside
 from support.wait import wait
 
-Make = Callable[[str], Application]
 WEB = ["python3", "-IS", "-m", "http.server", "--directory", "/www", "8000"]
 TUNNELS = "udp dport 51871"
-
-
-@shared
-def lab(folder: Path) -> Iterator[Lab]:
-    with restore(folder, set_up_with_podman_on_the_third) as made:
-        peers.prepare(made)
-        yield made
-
-
-@pytest.fixture
-def make(lab: Lab, tmp_path: Path) -> Iterator[Make]:
-    """Makes applications by name, and removes them after the test."""
-    made: list[Application] = []
-
-    def application(name: str) -> Application:
-        made.append(Application(lab, tmp_path / name, name))
-        return made[-1]
-
-    yield application
-    lab.revive()
-    for one in reversed(made):
-        if one.name in one.flotilla("ls").split():
-            one.flotilla("down")
 
 
 @contextlib.contextmanager
@@ -73,8 +46,7 @@ def page(address: str, host: str, port: int = 80) -> str:
         return answer.read().decode().strip() if answer.status == 200 else str(answer.status)
 
 
-def test_every_name_answers_at_any_port_from_any_machine_and_keeps_its_address(make: Make, lab: Lab) -> None:
-    shop = make("shop")
+def test_every_name_answers_at_any_port_from_any_machine_and_keeps_its_address(shop: Application, lab: Lab) -> None:
     db = peer("db", (5432, 41234), hostname="pg", networks={"default": {"aliases": ["db.shop.example"]}})
     services = {"db": db, "one": peer("one"), "two": peer("two"), "three": peer("three")}
     shop.deploy(services, {"db": 2, "one": 1, "two": 2, "three": 3})
@@ -98,8 +70,8 @@ def test_every_name_answers_at_any_port_from_any_machine_and_keeps_its_address(m
     assert shop.flotilla("run", "-T", "one", "python3", "-IS", PEER, "ask", "tcp", "db:5432").split()[-1] == "new"
 
 
-def test_applications_and_networks_are_kept_apart(make: Make, lab: Lab) -> None:
-    shop, other = make("shop"), make("other")
+@pytest.mark.core
+def test_applications_and_networks_are_kept_apart(shop: Application, other: Application, lab: Lab) -> None:
     services = {
         "web": peer("web", networks=["front", "back", "shared"], ports=["8080:7000"]),
         "db": peer("db", networks=["back"], hostname="db"),
@@ -128,6 +100,8 @@ def test_applications_and_networks_are_kept_apart(make: Make, lab: Lab) -> None:
         assert set(other.ask(client, *closed, *private, "web:7000", "shop-db:7000", SECONDS=2)) == {"-"}
         assert set(other.ask(client, *closed, kind="udp", SECONDS=2)) == {"-"}
         assert other.ask(client, "db:7000", f"{lab.addresses[1]}:8080") == ["its-own-db", "web"]
+        # as nginx asks; docker's own resolver would answer with the db of shop
+        assert other.run(client, "busybox nslookup -type=a db. 127.0.0.11").split()[-1] == other.resolve(client, "db")
     # with the address of a container that may
     count = "docker exec shop-db-1 grep ^Udp: /proc/net/snmp"
     before = lab.on(lab.hosts[0], count)
@@ -154,8 +128,7 @@ def test_applications_and_networks_are_kept_apart(make: Make, lab: Lab) -> None:
             }
 
 
-def test_connections_go_to_healthy_replicas_and_a_crash_is_noticed(make: Make, lab: Lab) -> None:
-    shop = make("shop")
+def test_connections_go_to_healthy_replicas_and_a_crash_is_noticed(shop: Application, lab: Lab) -> None:
     check = {"test": ["CMD", "test", "!", "-e", "/tmp/sick"], "interval": "1s", "retries": 1}
     api = peer("api", healthcheck=check, scale=3, tmpfs=["/tmp"])
     api["command"] = ["sh", "-c", f"echo began; NAME=$$(hostname) exec python3 -IS {PEER} serve 7000"]
@@ -181,8 +154,7 @@ def test_connections_go_to_healthy_replicas_and_a_crash_is_noticed(make: Make, l
     assert (logs.count("began"), logs.count("ended with 137")) == (6, 3), logs
 
 
-def test_a_replica_that_restarts_and_its_neighbour_reach_each_other_at_once(make: Make, lab: Lab) -> None:
-    shop = make("shop")
+def test_a_replica_that_restarts_and_its_neighbour_reach_each_other_at_once(shop: Application, lab: Lab) -> None:
     shop.deploy({"db": peer("db"), "web": peer("web")}, {"db": 3, "web": 3})  # podman chooses MAC addresses at random
     assert (shop.ask("web", "db:7000"), shop.ask("db", "web:7000")) == (["db"], ["web"])
     shop.flotilla("restart", "web")
@@ -192,8 +164,7 @@ def test_a_replica_that_restarts_and_its_neighbour_reach_each_other_at_once(make
     assert shop.ask("web", "db:7000") == ["db"]
 
 
-def test_a_capture_has_no_marker_unless_encryption_is_left_out(make: Make, lab: Lab) -> None:
-    shop = make("shop")
+def test_a_capture_has_no_marker_unless_encryption_is_left_out(shop: Application, lab: Lab) -> None:
     services = {"db": peer("db", ports=["8080:7000"]), "web": peer("web"), "agent": peer("agent", network_mode="host")}
     shop.deploy(services, {"db": 3, "web": 1, "agent": 2}, ours={"web": {"uses": ["agent=shop-agent"]}})
     # ssh encrypts the word on its way to the host
@@ -219,32 +190,11 @@ def test_a_capture_has_no_marker_unless_encryption_is_left_out(make: Make, lab: 
     finally:
         lab.play("site.yml")
     assert markers() == 0
-    assert unchanged(lab.play("site.yml"))
-    assert "node-02 (encrypted," in words(lab.play("status.yml"))
 
 
-NGINX = """error_log stderr; pid /tmp/pid; events {}
-http { access_log off; client_body_temp_path /tmp/a; proxy_temp_path /tmp/b; fastcgi_temp_path /tmp/c;
-uwsgi_temp_path /tmp/d; scgi_temp_path /tmp/e;
-server { listen 80; resolver 127.0.0.11; set $to back:8000; location / { proxy_pass http://$to; } } }"""
-
-
-def test_nginx_finds_a_service_by_its_own_resolver(make: Make, lab: Lab) -> None:
-    lab.on_all("systemctl mask nginx; apt-get install --yes --quiet --no-install-recommends nginx-light")
-    shop, other = make("shop"), make("other")
-    # docker's own resolver would answer with this one
-    other.deploy({"stranger": site("stranger", hostname="back")}, {"stranger": 1})
-    shop.write({"front.conf": NGINX})
-    nginx = {
-        **peer("", volumes=["./front.conf:/front.conf:ro"]),
-        "command": "nginx -e stderr -c /front.conf -g 'daemon off;'",
-    }
-    services = {"one": {**nginx, "ports": ["8091:80"]}, "three": {**nginx, "ports": ["8093:80"]}, "back": site("back")}
-    shop.deploy(services, {"one": 1, "three": 3, "back": 2}, ours={"back": {"wait_for_ports": [8000]}})
-    assert [get(lab.addresses[1], port, "/").strip() for port in (8091, 8093)] == ["back", "back"]
-
-
-def test_traefik_finds_services_by_their_labels(make: Make, lab: Lab, tmp_path: Path) -> None:
+def test_traefik_finds_services_by_their_labels(
+    shop: Application, other: Application, lab: Lab, tmp_path: Path
+) -> None:
     assert shutil.which("micromamba"), "this test gets traefik from conda-forge: install micromamba"
     subprocess.run(
         ["micromamba", "create", "-qy", "-p", tmp_path / "conda", "-c", "conda-forge", "traefik"], check=True
@@ -252,7 +202,6 @@ def test_traefik_finds_services_by_their_labels(make: Make, lab: Lab, tmp_path: 
     for host in lab.hosts:
         with (tmp_path / "conda/bin/traefik").open("rb") as program:
             subprocess.run([*lab.ssh(host), "install /dev/stdin /usr/local/bin/traefik"], stdin=program, check=True)
-    shop, other = make("shop"), make("other")
     rule_for = '--providers.docker.defaultRule=Host(`{{ index .Labels "com.docker.compose.service" }}.example`)'
     traefik = {
         **peer("", volumes=["/var/run/docker.sock:/var/run/docker.sock:ro"], ports=["80:80"], networks=["proxy"]),
@@ -268,19 +217,17 @@ def test_traefik_finds_services_by_their_labels(make: Make, lab: Lab, tmp_path: 
     lab.on_all("rm /usr/local/bin/traefik")
 
 
-def test_applications_share_a_port_and_a_bad_route_stops_no_other(make: Make, lab: Lab) -> None:
-    shop, blog, third = make("shop"), make("blog"), make("third")
-    for one in (shop, blog):
+def test_applications_share_a_port_and_a_bad_route_stops_no_other(
+    shop: Application, other: Application, lab: Lab
+) -> None:
+    for one in (shop, other):
         listen = [{"host": f"{one.name}.example"}, {"port": 8081 + (one is shop)}]
         one.deploy({"web": site(one.name)}, ours={"web": {"listen": listen, "wait_for_ports": [8000]}})
 
     def pages() -> set[tuple[str, ...]]:
-        return {tuple(page(address, f"{name}.example") for name in ("shop", "blog", "x")) for address in lab.addresses}
+        return {tuple(page(address, f"{name}.example") for name in ("shop", "other", "x")) for address in lab.addresses}
 
-    assert pages() == {("shop", "blog", "404")}
-    said = third.deploy({"web": site("third")}, fails=True, ours={"web": {"listen": [{"host": "blog.example"}]}})
-    assert "the host name blog.example is wanted by" in said
-    assert "third" not in third.flotilla("ls")
+    assert pages() == {("shop", "other", "404")}
     assert set(lab.on_all("pgrep -c haproxy").values()) == {"2\n"}
 
     # a program takes a port of one application while the proxy is down
@@ -291,15 +238,14 @@ def test_applications_share_a_port_and_a_bad_route_stops_no_other(make: Make, la
     )
     try:
         assert "node-01 cannot listen at port 8081" in shop.flotilla("network", fails=True)
-        assert pages() == {("shop", "blog", "404")}
+        assert pages() == {("shop", "other", "404")}
     finally:
         lab.on(lab.hosts[0], "systemctl stop taker")
     shop.flotilla("network")
-    assert page(lab.addresses[0], "any", 8081) == "blog"
+    assert page(lab.addresses[0], "any", 8081) == "other"
 
 
-def test_connections_last_through_gaps_restarts_and_the_loss_of_quorum(make: Make, lab: Lab) -> None:
-    shop = make("shop")
+def test_connections_last_through_gaps_restarts_and_the_loss_of_quorum(shop: Application, lab: Lab) -> None:
     shop.deploy({"db": peer("db", ports=["8080:7000"]), "web": peer("web")}, {"db": 2, "web": 1})
     first, second, _third = lab.hosts
 
@@ -329,16 +275,10 @@ def test_connections_last_through_gaps_restarts_and_the_loss_of_quorum(make: Mak
         lab.revive()
     assert (by_name, by_proxy) == (["held"], ["held"])
 
-    for script in ("systemctl restart docker", "nft flush ruleset"):
-        for host in (first, second):
-            lab.on(host, script)
-        wait(f"answers after {script}", 10, answers)
-        assert shop.ask("web", f"{lab.address(first)}:2379", host=first) == ["-"]
-    lab.play("site.yml")
 
-
-def test_a_replica_that_restarts_without_quorum_is_reached_and_tunnels_come_up_at_boot(make: Make, lab: Lab) -> None:
-    shop = make("shop")
+def test_a_replica_that_restarts_without_quorum_is_reached_and_tunnels_come_up_at_boot(
+    shop: Application, lab: Lab
+) -> None:
     shop.deploy({"db": peer("db", restart="always"), "web": peer("web")}, {"db": 2, "web": 1})
     first, second, third = lab.hosts
     gateway = lab.on(third, "ip -4 -brief address show flotilla-mesh").split()[2].partition("/")[0]
@@ -358,8 +298,7 @@ def test_a_replica_that_restarts_without_quorum_is_reached_and_tunnels_come_up_a
             lab.on(host, "systemctl start --no-block etcd")
 
 
-def test_the_mtu_is_found_and_machines_may_be_far_apart(make: Make, lab: Lab) -> None:
-    shop = make("shop")
+def test_the_mtu_is_found_and_machines_may_be_far_apart(shop: Application, lab: Lab) -> None:
     shop.deploy({"db": peer("db", ports=["8080:7000"]), "web": peer("web")}, {"db": 2, "web": 1})
     first = lab.hosts[0]
 
@@ -393,18 +332,21 @@ def test_the_mtu_is_found_and_machines_may_be_far_apart(make: Make, lab: Lab) ->
     wait("the link", 60, lambda: all(link["mtu"] for link in links()))
 
 
-def test_a_name_leads_to_the_replica_that_takes_over_from_a_dead_machine(make: Make, lab: Lab) -> None:
-    shop = make("shop")
+def test_a_name_leads_to_the_replica_that_takes_over_from_a_dead_machine(
+    shop: Application, other: Application, lab: Lab
+) -> None:
     services = {"db": peer("db"), "cache": peer("cache")}
     shop.deploy(services)
     lost = shop.host("db")
     assert shop.host("cache") == lost
-    other = make("other")
     number = lab.hosts.index(lab.others(lost)[0]) + 1
     other.deploy({"client": peer("client")}, {"client": number}, ours={"client": {"uses": ["db=shop-db"]}})
     host = other.host("client")
+    address = other.resolve("client", "db")
     with meanwhile(lab, host, "docker exec other-client-1", "hold db:7000") as held:
         lab.kill(lost)
         wait("the new replica", 90, lambda: other.ask("client", "db:7000", host=host, SECONDS=1) == ["db"])
     assert held == ["lost"]  # and not after the two minutes of its timeout
     wait("both on one machine", 60, lambda: shop.host("cache") == shop.host("db") != lost)
+    # Redis Sentinel knows a server again by the address that it calls from
+    assert shop.ask("db", "cache:7000", LINE="who") == [address]

@@ -8,22 +8,15 @@ import json
 import re
 import time
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 from support import peers
 from support.lab import Lab, words
-from support.peers import IMAGE, Application, peer
-from support.restored import restore, set_up_with_podman_on_the_third
-from support.shared import shared
+from support.peers import IMAGE, PEER, Application, peer
 from support.sick_machines import free_address
 from support.stranger import HOST4, beside
 from support.wait import wait
 
-#: Packages must not start their services: firewalld would close the cluster's ports.
-INSTALL = """set -e; printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d
-apt-get -qq -y --no-install-recommends install ufw firewalld keepalived; rm /usr/sbin/policy-rc.d
-systemctl disable firewalld; systemctl reload dbus; ufw logging off"""
 UFW = "ufw allow 22,2379,2380,2382/tcp; ufw allow 51871/udp; ufw --force enable"
 FIREWALLD = "firewall-offline-cmd -q --add-port={2379,2380,2382}/tcp --add-port=51871/udp; systemctl start firewalld"
 NO_FIREWALLD = "systemctl stop firewalld; rm -f /etc/firewalld/zones/public.xml"
@@ -32,18 +25,11 @@ PORTS = (22, 80, 7000, 8080, 61953)
 SITE = {"web": {"listen": [{"host": "shop.example"}]}}
 
 
-@shared
-def lab(folder: Path) -> Iterator[Lab]:
-    with restore(folder, set_up_with_podman_on_the_third) as made:
-        peers.prepare(made)
-        made.on_all(INSTALL)
-        yield made
-
-
-@pytest.fixture
-def shop(lab: Lab, tmp_path: Path) -> Iterator[Application]:
-    yield (made := Application(lab, tmp_path / "shop"))
-    made.flotilla("down")
+@pytest.fixture(autouse=True)
+def _firewalls(lab: Lab) -> None:
+    if not lab.on(lab.hosts[0], "command -v firewalld || :"):
+        peers.install(lab, "ufw", "firewalld", "keepalived")
+        lab.on_all("systemctl disable firewalld; systemctl reload dbus; ufw logging off")
 
 
 @contextlib.contextmanager
@@ -106,6 +92,13 @@ def test_ufw_is_named_with_the_commands_that_open_its_ports(shop: Application, l
             "ufw on node-02, node-03 is in the way of TCP port 8080. To open it, run there: ufw allow 8080/tcp" in said
         )
         assert read_answers(shop) == [False, None, False]
+        # only at the machine that the client asks, and only for that client
+        first, second, third = lab.hosts
+        for kind, port in (("tcp", 8080), ("udp", 5353)):
+            lab.on(second, f"ufw allow proto {kind} from {lab.address(first)} to any port {port}")
+            asked = f"SECONDS=2 python3 {PEER} ask {kind} {lab.address(second)}:{port}"
+            assert lab.on(first, f"{asked} {lab.address(third)}:{port}").split() == ["db", "-"]
+            assert lab.on(third, asked).split() == ["-"]
         follow_advice(lab, said)
         assert read_answers(shop) == [True] * 3
         shop.flotilla("network", "web", "db")

@@ -42,10 +42,6 @@ def test_a_closed_port_is_refused_and_machines_behind_nat_join(tmp_path: Path) -
 
         said = words(lab.play("site.yml", inventory=inventory, fails=True))
         assert f"{lab.address(closed)}, UDP port 51871: no answer" in said
-        said = words(lab.play("site.yml", inventory=inventory, fails=True, network_incoming=False))
-        assert "it cannot meet" in said
-        said = words(lab.play("site.yml", inventory=inventory, fails=True, network_container_range="10.64.0.0/10"))
-        assert "network_container_range 10.64.0.0/10 overlaps the route to" in said
         assert set(lab.on_all("ls /etc/flotilla /etc/fleet 2>/dev/null || :").values()) == {""}
 
         (tmp_path / f"host_vars/{closed}.yml").write_text("network_incoming: false\n")

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from support.commands import ROOT
+from support.docker_engines import APT
 from support.lab import Lab
 from support.project_folder import Project
 
@@ -29,6 +30,14 @@ def prepare(lab: Lab) -> None:
     image = subprocess.run([*lab.ssh(lab.hosts[0]), f"docker save {IMAGE}"], capture_output=True, check=True).stdout
     for host in lab.hosts[1:]:
         subprocess.run([*lab.ssh(host), "docker load --quiet"], input=image, capture_output=True, check=True)
+
+
+def install(lab: Lab, *packages: str) -> None:
+    """Install packages on the hosts that lack them, without starting their services."""
+    policy, names = "/usr/sbin/policy-rc.d", " ".join(packages)
+    script = f"""set -e; dpkg --status {names} >/dev/null 2>&1 && exit
+printf '#!/bin/sh\\nexit 101\\n' >{policy}; chmod +x {policy}; {APT} install {names}; rm {policy}"""
+    lab.on_all(script)
 
 
 def peer(name: str, listens: Sequence[int] = (7000,), **more: Any) -> dict[str, Any]:
