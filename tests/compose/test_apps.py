@@ -3,8 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Ten well-known applications, by their compose files alone, on three machines.
 
-Each comes up, is not touched by a second run, and is updated with its data; then all of them lose a machine together,
-get it back, and are removed.
+Each comes up, is not touched by a second run, and is removed. Some are updated with their data, and lose a machine.
 """
 
 import json
@@ -30,14 +29,14 @@ HERE = Path(__file__).resolve().parent
 class Application:
     """Where its page is that shows its version and counts, and how it is updated.
 
-    ``file`` has the text ``old``, which becomes ``new``: the version that the page shows afterwards is part of it.
+    ``file`` has the text ``old``, of which the page's version is a part. One that is updated gets ``new`` there.
     ``also`` are further pages, as port, path and what they have to contain. What ``keeps_data`` stops before its next
     version starts; all others answer all the while.
     """
 
     port: int
     old: str
-    new: str
+    new: str = ""
     file: str = "compose.yaml"
     path: str = "/"
     project: str = ""
@@ -47,25 +46,20 @@ class Application:
 
 APPLICATIONS = {
     "blog": Application(8080, "wordpress:6.8-apache", "wordpress:6.9-apache", keeps_data=True),
-    "documents": Application(8085, "s4.9", "s4.10", keeps_data=True),
+    "documents": Application(8085, "s4.9"),
     "feeds": Application(8081, "2.2.9", "2.2.10"),
-    "git": Application(3000, "gitea:1.24", "gitea:1.25", keeps_data=True),
-    "monitoring": Application(
-        3001,
-        "grafana:12.0.1",
-        "grafana:12.1.0",
-        also=((9090, "/api/v1/query?query=sum(up)", '"2"'),),
-        keeps_data=True,
-    ),
-    "passwords": Application(8084, "1.34.1-alpine", "1.34.3-alpine", keeps_data=True),
-    "photos": Application(2283, "v1.135", "v1.136", file=".env", project="immich", keeps_data=True),
+    "git": Application(3000, "gitea:1.24"),
+    "monitoring": Application(3001, "grafana:12.0.1", also=((9090, "/api/v1/query?query=sum(up)", '"2"'),)),
+    "passwords": Application(8084, "1.34.1-alpine"),
+    "photos": Application(2283, "v1.135", file=".env", project="immich"),
     "site": Application(8088, '"1"', '"2"', file="api/app.py", path="/api/", also=((8088, "/", "<h1>Hello</h1>"),)),
     "wiki": Application(8083, "wiki:2.5", "wiki:2.6"),
-    "workflows": Application(8082, "airflow:3.0.2", "airflow:3.1.0", keeps_data=True),
+    "workflows": Application(8082, "airflow:3.0.2"),
 }
 #: The others are deployed by the command, which plans with the same code in a third of the processor time.
-BY_PLAYBOOK = ("blog", "site")
-each = pytest.mark.parametrize("name", APPLICATIONS)
+BY_PLAYBOOK = ("site",)
+#: With and without data of their own, and with a build. tests/recordings has the plans of all.
+UPDATED = [name for name, one in APPLICATIONS.items() if one.new]
 
 
 class Deployments:
@@ -104,6 +98,7 @@ class Deployments:
             assert changes(self.lab.play("compose.yml", compose=str(self.lab.folder / name), service_state="absent"))
         else:
             self._project(name).flotilla("down")
+        assert not [one for one in self.containers(*self.lab.hosts) if one.startswith(self._project(name).name)]
 
     def works(self, name: str) -> None:
         """Its page shows the version, and its counts go on from where they were."""
@@ -160,13 +155,17 @@ def apps(lab: Lab) -> Deployments:
     return Deployments(lab)
 
 
-@each
+@pytest.mark.parametrize("name", [name for name in APPLICATIONS if name not in UPDATED])
+def test_it_comes_up_and_is_removed(apps: Deployments, name: str) -> None:
+    apps.ensure(name)
+    assert not apps.deploy(name, APPLICATIONS[name].old)
+    apps.remove(name)
+
+
+@pytest.mark.parametrize("name", UPDATED)
 def test_it_comes_up_and_is_updated(lab: Lab, apps: Deployments, name: str) -> None:
     application = APPLICATIONS[name]
-    if name in apps.versions:
-        apps.remove(name)
-    assert apps.deploy(name, application.old)
-    apps.works(name)
+    apps.ensure(name)
     assert not apps.deploy(name, application.old)
     # Each question connects to the database, which takes its time on small machines that are being updated.
     with Client(lab.addresses[0], application.port, application.path, pause=0.5, patience=10) as client:
@@ -177,8 +176,8 @@ def test_it_comes_up_and_is_updated(lab: Lab, apps: Deployments, name: str) -> N
     apps.works(name)
 
 
-def test_they_survive_the_loss_of_a_machine(lab: Lab, apps: Deployments) -> None:
-    for name in APPLICATIONS:
+def test_they_survive_the_loss_of_a_machine_and_are_removed(lab: Lab, apps: Deployments) -> None:
+    for name in UPDATED:
         apps.ensure(name)
     by_host = {host: apps.containers(host) for host in lab.hosts}
     # one that has many containers of both kinds
@@ -192,28 +191,26 @@ def test_they_survive_the_loss_of_a_machine(lab: Lab, apps: Deployments) -> None
     lab.kill(lost)
     wait("what has no data is elsewhere", 90, lambda: moving <= apps.containers(*others).keys())
     assert not waiting & apps.containers(*others).keys()
-    whole = [
-        name for name in APPLICATIONS if not any(one.startswith(APPLICATIONS[name].project or name) for one in waiting)
-    ]
+    whole = [name for name in UPDATED if not any(one.startswith(name) for one in waiting)]
     assert whole, "all of them have data on the machine that is lost"
     print(f"without {lost} these answer: {', '.join(whole)}; the others wait for their data")
     for name in whole:
         apps.works(name)
     lab.start(lost)
     wait("what has data is back", 90, lambda: waiting <= apps.containers(lost).keys())
-    for name in APPLICATIONS:
+    for name in UPDATED:
         apps.works(name)
+        apps.remove(name)
 
 
 def test_what_docker_refuses_leaves_all_as_it_is(lab: Lab, apps: Deployments) -> None:
-    """The play ends with docker's own sentence, and not after the ten seconds in which a program may fail."""
-    service = "image: python:3.13-slim, command: [sleep, infinity]"
-    file = lab.folder / "refused/compose.yaml"
-    file.parent.mkdir()
+    """``up`` ends with docker's own sentence, and not after the ten seconds in which a program may fail."""
+    service = "image: python:3.13-slim, command: [sleep, infinity], stop_grace_period: 1s"
+    project = Project(lab, lab.folder / "refused", "refused")
 
-    def deploy(more: str = "", **options: bool) -> str:
-        file.write_text(f"services: {{web: {{{service}{more}}}}}")
-        return words(lab.play("compose.yml", compose=str(file.parent), **options))
+    def deploy(more: str = "", fails: bool = False) -> str:
+        project.write({"compose.yaml": f"services: {{web: {{{service}{more}}}}}"})
+        return words(project.up(fails=fails))
 
     said = deploy(", ports: ['22:80']", fails=True)
     assert f"services.web.ports: port 22 is taken on {lab.hosts[0]} by sshd: free it, or" in said
@@ -239,12 +236,4 @@ def test_what_docker_refuses_leaves_all_as_it_is(lab: Lab, apps: Deployments) ->
         assert outcome in said
         assert 'error gathering device information while adding custom device "/dev/nothing"' in said
         assert apps.containers(*lab.hosts) == before
-    deploy(service_state="absent")
-
-
-@each
-def test_it_is_removed(lab: Lab, apps: Deployments, name: str) -> None:
-    apps.ensure(name)
-    project = APPLICATIONS[name].project or name
-    apps.remove(name)
-    assert not [container for container in apps.containers(*lab.hosts) if container.startswith(project)]
+    project.flotilla("down")

@@ -15,23 +15,11 @@ import dns.rrset
 import pytest
 from support import project_folder
 from support.lab import Lab
-from support.podman import PODMAN
-from support.shared import shared
 
 QUICK = {"image": "flotilla/busybox:1", "stop_grace_period": "1s"}
 HTTPD = "httpd -f -p 80 -h /www"
 GET = "timeout 5 wget -q -O -"
-DOCKER_HOST, PODMAN_HOST = 0, 1
-
-
-@shared
-def lab(folder: Path) -> Iterator[Lab]:
-    with Lab(folder, "odd", "od-", 2, packages="installed", variables={"etcd_allow_even": True}) as made:
-        made.on(made.hosts[PODMAN_HOST], "apt-get purge --yes --quiet docker.io")
-        (folder / "host_vars").mkdir()
-        (folder / f"host_vars/{made.hosts[PODMAN_HOST]}.yml").write_text(json.dumps(PODMAN))
-        made.play("site.yml")
-        yield made
+DOCKER_HOST, PODMAN_HOST = 0, 2
 
 
 class Project(project_folder.Project):
@@ -81,16 +69,6 @@ def test_members_listen_at_their_own_names_and_get_healthy_by_finding_each_other
     assert project.shell("two", f"{GET} http://one:9093") == "one"
 
 
-def test_containers_reach_the_host_names_and_addresses_that_others_tell_them(project: Project) -> None:
-    """Elasticsearch's nodes, after they have asked a seed host."""
-    node = site("$(hostname) $(hostname -i)")
-    project.describe({"one": node, "two": node}, {"one": DOCKER_HOST, "two": PODMAN_HOST})
-    project.up()
-    for client, seed in (("one", "two"), ("two", "one")):
-        name, address = (told := project.shell(client, f"{GET} http://{seed}")).split()
-        assert project.shell(client, f"{GET} http://{name}; {GET} http://{address}").splitlines() == [told, told]
-
-
 def test_a_script_that_is_healthy_before_it_ends_runs_once(project: Project) -> None:
     """Elastic's setup, which makes certificates for the others and then sets a password at one of them."""
     volume = {"volumes": ["certs:/www"]}
@@ -120,17 +98,6 @@ def test_names_with_dots_a_fixed_address_and_a_port_at_which_nothing_listens(pro
         assert project.shell(name, f"{GET} http://xmpp.meet.shop; {GET} http://tenant.shop-chat") == "chat\nchat"
 
 
-def test_a_service_in_the_network_of_another_has_its_names_and_answers_at_its_name(project: Project) -> None:
-    services = {
-        **{name: script("exec sleep 1000") for name in ("one", "two")},
-        **{f"in-{name}": site(f"in-{name}", network_mode=f"service:{name}") for name in ("one", "two")},
-    }
-    project.describe(services, {"one": DOCKER_HOST, "two": PODMAN_HOST})
-    project.up()
-    assert project.shell("in-one", f"{GET} http://two") == "in-two"
-    assert project.shell("in-two", f"{GET} http://one") == "in-one"
-
-
 class _Upstream(socketserver.DatagramRequestHandler):
     def handle(self) -> None:
         response = dns.message.make_response(query := dns.message.from_wire(self.rfile.read()))
@@ -138,17 +105,24 @@ class _Upstream(socketserver.DatagramRequestHandler):
         self.wfile.write(response.to_wire())
 
 
-def test_a_dns_server_of_its_own_is_asked_for_all_names_but_those_of_services(lab: Lab, project: Project) -> None:
-    """Pi-hole's clients."""
-    services = {name: site(name, dns=[lab.gateway]) for name in ("one", "two")}
-    project.describe(services, {"one": DOCKER_HOST, "two": PODMAN_HOST})
+def test_host_names_shared_networks_and_a_dns_server_of_its_own(lab: Lab, project: Project) -> None:
+    """Elasticsearch's nodes tell each other their names and addresses, and Pi-hole's clients have ``dns``."""
+    services, pairs = {}, (("one", "two"), ("two", "one"))
+    for name in ("one", "two"):
+        services[name] = site("$(hostname) $(hostname -i)", dns=[lab.gateway])
+        services[f"vpn-{name}"] = script("exec sleep 1000")
+        services[f"in-{name}"] = site(f"in-{name}", network_mode=f"service:vpn-{name}")
+    places = {"one": DOCKER_HOST, "two": PODMAN_HOST}
+    project.describe(services, places | {f"vpn-{name}": number for name, number in places.items()})
     project.up()
     with socketserver.UDPServer((lab.gateway, 53), _Upstream) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
-            for client, other in (("one", "two"), ("two", "one")):
+            for client, other in pairs:
                 assert "192.0.2.53" in project.shell(client, "nslookup -type=a mail.example.")
-                assert project.shell(client, f"{GET} http://{other}") == other
+                name, address = (told := project.shell(client, f"{GET} http://{other}")).split()
+                assert project.shell(client, f"{GET} http://{name}; {GET} http://{address}").splitlines() == [told] * 2
+                assert project.shell(f"in-{client}", f"{GET} http://vpn-{other}") == f"in-{other}"
         finally:
             server.shutdown()
 

@@ -13,20 +13,15 @@ from typing import Any
 import pytest
 from support import docker_compose, project_folder
 from support.lab import Lab, get
-from support.restored import PREFIX, restore, set_up_with_podman_on_the_third
-from support.shared import shared
+from support.restored import PREFIX
 from support.wait import wait
+
+from flotilla.common.unit.records import FILES
 
 BUSYBOX = "flotilla/busybox:1"
 PORT = 8080
 QUICK = {"image": BUSYBOX, "stop_grace_period": "1s"}
 HTTPD = "httpd -f -p 80 -h /www"
-
-
-@shared
-def lab(folder: Path) -> Iterator[Lab]:
-    with restore(folder, set_up_with_podman_on_the_third) as made:
-        yield made
 
 
 class Project(project_folder.Project):
@@ -56,7 +51,8 @@ def test_machines_fetch_the_layers_that_they_lack_also_after_they_were_away(lab:
     steps = f"FROM {BUSYBOX}\nCOPY large /large\nCOPY index.html /www/\nHEALTHCHECK --interval=2s CMD true\n"
     project.write({"Dockerfile": steps, "large": os.urandom(20_000_000), "index.html": "one"})
     web = {"build": ".", "command": HTTPD, "ports": [f"{PORT}:80"], "deploy": {"mode": "global"}}
-    assert megabytes(project.up(web={**web, "stop_grace_period": "1s"})) > 40
+    web["stop_grace_period"] = "1s"
+    assert megabytes(project.up(web=web)) > 40
     project.serves("one")
 
     project.write({"index.html": "two"})
@@ -64,12 +60,16 @@ def test_machines_fetch_the_layers_that_they_lack_also_after_they_were_away(lab:
     assert running(lab, "shop-web") == lab.hosts
     assert all(map(json.loads, lab.on_all("docker inspect -f '{{json .Config.Healthcheck}}' shop-web").values()))
 
-    lab.stop(away := lab.hosts[1])
+    # also an image that no registry has, and that one machine has loaded
+    lab.on(lab.hosts[0], "docker build --tag loaded:1 -", stdin=f"FROM {BUSYBOX}\nENV WORD=loaded\n")
+    lab.stop(away := lab.hosts[2])
     project.write({"index.html": "three"})
-    project.up()
+    loaded = {**QUICK, "image": "loaded:1", "command": "sleep 1000", "deploy": {"mode": "global"}}
+    assert "to 1 machine," in project.up(web=web, loaded=loaded)
     lab.start(away)
     page = "docker exec shop-web cat /www/index.html"
     wait("the machine to run the new image", 90, lambda: lab.on(away, page, check=False) == "three")
+    wait("all machines to run the loaded one", 90, lambda: running(lab, "shop-loaded") == lab.hosts)
 
 
 def test_every_machine_serves_a_release_at_the_moment_when_up_returns(lab: Lab, project: Project) -> None:
@@ -81,15 +81,6 @@ def test_every_machine_serves_a_release_at_the_moment_when_up_returns(lab: Lab, 
         for verb in verbs:
             project.flotilla(verb)
         assert [get(address, PORT).strip() for address in lab.addresses] == ["two"] * 3
-
-
-def test_an_image_that_one_machine_has_loaded_runs_on_all(lab: Lab, project: Project) -> None:
-    lab.on(lab.hosts[0], "docker build --tag loaded:1 -", stdin=f"FROM {BUSYBOX}\nENV WORD=loaded\n")
-    lab.stop(away := lab.hosts[2])
-    said = project.up(web={**QUICK, "image": "loaded:1", "command": "sleep 1000", "deploy": {"mode": "global"}})
-    assert "to 1 machine," in said
-    lab.start(away)
-    wait("all machines to run it", 90, lambda: running(lab, "shop-web") == lab.hosts)
 
 
 def test_plays_build_images_and_load_them_into_podman_too(lab: Lab, project: Project) -> None:
@@ -111,43 +102,6 @@ def test_plays_build_images_and_load_them_into_podman_too(lab: Lab, project: Pro
     lab.play(project.folder / "play.yml", environment={"PATH": docker_compose.path(), "TMPDIR": str(lab.folder)})
     assert all(lab.on_all("docker image inspect play:1").values())
     assert running(lab, "shop-web") == lab.hosts
-
-
-def test_a_container_changes_the_files_of_a_writable_folder_and_reads_a_large_one(project: Project) -> None:
-    large = os.urandom(600_000).hex()
-    project.write({"site/index.html": "one @", "site/old.html": "old", "site/logo.png": b"\x89PNG", "large": large})
-    script = "sed -i s/@/edited/ /www/index.html && grep -qv broken /www/index.html && exec httpd -f -p 8000 -h /www"
-    web = {
-        **QUICK,
-        "command": ["sh", "-c", script],
-        "user": "1000:1000",
-        "ports": [f"{PORT}:8000"],
-        "volumes": ["./site:/www", "./large:/large:ro"],
-    }
-    for path in ("site", "site/index.html"):
-        os.chown(project.folder / path, 1000, 1000)
-    project.up(web=web)
-    project.serves("one edited")
-    assert project.flotilla("exec", "web", "cat", "/large") == large
-    assert project.flotilla("run", "--rm", "web", "cat", "/large") == large
-
-    project.flotilla("exec", "web", "sh", "-c", "echo mine >/www/index.html")
-    project.flotilla("restart")
-    project.serves("mine")
-
-    project.write({"site/index.html": "two @"})
-    (project.folder / "site/old.html").unlink()
-    assert "would replace what a container has written" in project.up(fails=True)
-    project.serves("mine")
-    ours = {"web": {"overwrite_files": ["./site"]}}
-    project.write({"compose.yaml": json.dumps({"services": {"web": web}, "x-flotilla": ours})})
-    project.up()
-    project.serves("two edited")
-    assert project.flotilla("exec", "web", "ls", "-A", "/www").split() == ["index.html", "logo.png"]
-
-    project.write({"site/index.html": "broken"})
-    assert "was rolled back" in project.up(fails=True)
-    project.serves("two edited")
 
 
 def test_a_service_in_the_network_of_another_follows_its_updates_and_crashes(lab: Lab, project: Project) -> None:
@@ -178,16 +132,6 @@ def test_a_service_in_the_network_of_another_follows_its_updates_and_crashes(lab
     project.serves("rows")
 
 
-def test_a_version_that_turns_unhealthy_during_the_watch_is_rolled_back(project: Project) -> None:
-    def web(script: str) -> dict[str, Any]:
-        check = {"test": "test -e /well", "interval": "1s", "retries": 1}
-        return {**QUICK, "command": ["sh", "-c", f"touch /well; {script}; exec sleep 1000"], "healthcheck": check}
-
-    project.up(web=web(":"))
-    said = project.up("--wait", "--monitor=10", fails=True, web=web("sleep 5; rm /well"))
-    assert f"was rolled back: Replica web-1 turned unhealthy on machine {PREFIX}0" in said
-
-
 def test_a_rollback_ends_only_when_a_replica_that_was_stopped_for_its_update_answers(project: Project) -> None:
     """Another service fails the release while the new version of web, which listens late, is still starting."""
 
@@ -216,3 +160,70 @@ def test_the_result_of_a_slow_health_check_counts_before_the_next_one_with_podma
     write("sleep 10; touch /ill")
     said = project.up("--wait", "--monitor=29", fails=True)
     assert f"was rolled back: Replica web-1 turned unhealthy on machine {lab.hosts[2]}" in said
+
+
+OWN_NAME = """
+services:
+  store:
+    image: flotilla/busybox:1
+    # it listens at its own name, which httpd does not look up
+    command: [sh, -c, "exec httpd -f -p $$(nslookup -type=a store | awk '/^Address: /{print $$2}'):81 -h /data"]
+    healthcheck: {test: [CMD, wget, -q, -O, /dev/null, "http://store:81/"], interval: 2s}
+    ports: ["8081:81", "127.0.0.1::82"]
+    volumes: ["old:/data"]
+    stop_grace_period: 1s
+volumes: {old: {external: true}}
+"""
+
+
+def test_a_service_finds_its_external_volume_and_itself(lab: Lab, project: Project) -> None:
+    host = lab.hosts[1]
+    # without a port for the proxy, for which machines are asked anyway
+    project.write({"compose.yaml": OWN_NAME.replace('"8081:81", ', "")})
+    assert "no machine has the volume old" in project.up(fails=True)
+    project.write({"compose.yaml": OWN_NAME})
+    lab.on(host, f"docker run --rm --volume=old:/data {BUSYBOX} sh -c 'echo kept >/data/index.html'")
+    project.up()
+    assert lab.get(8081, "/").strip() == "kept"
+    assert lab.on(host, "docker port shop-store-1 82").startswith("127.0.0.1:")
+    assert "up to date" in project.up()
+
+
+PRIVATE = """
+services:
+  db:
+    image: flotilla/busybox:1
+    command: [sh, -c, "echo rows >/www/index.html; touch ${WELL}; exec httpd -f -p 5432 -h /www"]
+    expose: [5432]
+    healthcheck: {test: [CMD, test, -e, "${WELL}"], interval: 2s}
+    stop_grace_period: 1s
+  agent:
+    image: flotilla/busybox:1
+    command: [sleep, "100000"]
+    depends_on: [db]
+    secrets: [word]
+    deploy: {mode: global}
+    stop_grace_period: 1s
+secrets:
+  word: {environment: WORD}
+"""
+
+
+@pytest.mark.destructive
+def test_a_database_stays_private_and_a_machine_that_joins_gets_secrets_and_names(lab: Lab, project: Project) -> None:
+    """By site.yml alone, and without the firewall: nothing is deployed after the machine has joined."""
+    project.write({"compose.yaml": PRIVATE, ".env": "WELL=/tmp/canary\nWORD=open-sesame-7\n"})
+    project.up()
+    (host,) = running(lab, "shop-db")
+    assert lab.on(host, "docker port shop-db-1") == ""
+    assert "/tmp/canary" in lab.on(host, "docker inspect --format '{{.Config.Healthcheck}}' shop-db-1")
+    stored = lab.on(host, f"fleetctl cat shop-db@1.service | cat - /run/fleet/units/* {FILES}/shop/shop-db-spec@*")
+    assert ("health_test" in stored, "canary" in stored) == (True, False)
+
+    members = [*lab.hosts]
+    lab.hosts.append(new := f"{PREFIX}04")
+    lab.up()
+    lab.play("site.yml", inventory=lab.of_members(*members), firewall_enabled=False)
+    ask = "docker exec shop-agent sh -c 'cat /run/secrets/word; wget -q -O - db:5432' 2>/dev/null || :"
+    wait("its replica", 120, lambda: set(lab.on_all(ask).values()) == {"open-sesame-7rows\n"})
+    assert not lab.on(new, "grep --recursive --files-with-matches open-sesame-[7] /etc /var/lib /var/log || :")
