@@ -255,7 +255,10 @@ class Observer:
 def keep_portable(facts: Facts) -> Facts:
     """Return those facts of docker that podman can have in common with it."""
     subjects = {"name", "state", "is kept", "keeps its host name", "Healthcheck", "ports", *_QUESTIONS}
-    return {key: value for key, value in facts.items() if key[3] in subjects}
+    kept = {key: value for key, value in facts.items() if key[3] in subjects}
+    # only docker shows the settings of a check that is switched off
+    checks = (key for key in kept if key[3] == "Healthcheck")
+    return kept | {key: None for key in checks if _has_no_check({"Config": {"Healthcheck": kept[key]}})}
 
 
 def _has_no_check(known: Json) -> bool:
