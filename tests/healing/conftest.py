@@ -24,11 +24,15 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 
 
 @pytest.fixture
-def shop(lab: Lab, tmp_path: Path) -> Iterator[Application]:
-    # else machines remember the faults of earlier tests, and stay out for up to ten minutes after the next
+def no_earlier_faults(lab: Lab) -> None:
+    """Have the machines forget the faults of earlier tests, or they stay out for up to ten minutes after the next."""
     lab.on_all("systemctl restart flotilla-supervisor")
+
+
+@pytest.fixture
+def shop(lab: Lab, tmp_path: Path) -> Iterator[Application]:
     yield (made := Application(lab, tmp_path / "shop"))
     lab.revive()
-    wait("machines without faults", 200, lambda: not sick_machines.faults(lab), pause=2)
+    wait("machines without faults", 200, lambda: not sick_machines.faults(lab))
     if "shop" in made.flotilla("ls").split():
         made.flotilla("down", "--volumes", "--yes")

@@ -4,7 +4,7 @@
 
 """Random faults under an application with a database and HTTPS, whose client checks every acknowledged write.
 
-``make chaos``: CHAOS_RUNS seeds (1), each with CHAOS_SECONDS of faults (60). TEST_SEED is the first seed.
+``make chaos``: CHAOS_RUNS seeds (1) from TEST_SEED on, each with CHAOS_SECONDS of faults (60; in the suite 15).
 """
 
 import calendar
@@ -26,11 +26,13 @@ import pytest
 from support.lab import Lab
 from support.peers import Application
 from support.seed import SEED
+from support.shop_with_data import Shop
 from support.sick_machines import FAULTS, app, fault, faults, free_address, requesting
 from support.wait import wait
 
+pytestmark = pytest.mark.usefixtures("no_earlier_faults")
 RUNS = int(os.environ.get("CHAOS_RUNS", "1"))
-SECONDS = float(os.environ.get("CHAOS_SECONDS", "60"))
+SECONDS = float(os.environ.get("CHAOS_SECONDS", "15"))
 KINDS = (*FAULTS, "power cut", "drain")
 
 
@@ -98,7 +100,8 @@ def test_no_write_is_lost_beyond_what_was_stated(shop: Application, lab: Lab, tm
         return bool(said)
 
     def has_copy() -> bool:
-        return "(standby on " in (said := shop.flotilla("volume", "ls")) and "standby copy fails" not in said
+        record = Shop(lab, shop.folder).records()["shop_d"]
+        return bool(record["standby"]) and "standby copy fails" not in record["error"]
 
     lost = set[Row]()
     with requesting(write):

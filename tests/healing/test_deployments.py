@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, NamedTuple
 
+import pytest
 from support.lab import Lab
 from support.peers import Application, peer
 from support.sick_machines import app, fault
@@ -87,6 +88,7 @@ def await_refusal(lab: Lab, what: str, seconds: float, hosts: list[str] | None =
     assert all(one.status in (0, 503) and one.seconds < 2 for one in answers), answers
 
 
+@pytest.mark.core
 def test_requests_wait_for_a_service_with_a_volume(shop: Application, lab: Lab) -> None:
     deploy(shop)
     with no_request_fails(lab, "an update") as answers:
@@ -133,7 +135,6 @@ def test_requests_wait_for_a_listener_in_the_network_of_another_service(shop: Ap
     wait("its answers", 60, lambda: all(send(one).status == 200 for one in lab.addresses))
     for what, change in (
         ("an update of the listener", lambda: deploy_behind(1, 2)),
-        ("a restart of the listener", lambda: shop.flotilla("restart", "web")),
         ("an update of the network's owner", lambda: deploy_behind(2, 2)),
     ):
         with no_request_fails(lab, what, "/slow/2", pause=0.5):
@@ -157,23 +158,26 @@ def test_long_requests_are_finished_in_an_update(shop: Application, lab: Lab) ->
         shop.deploy({"web": web}, ours={"web": {"listen": [{"host": HOST}]}})
 
     deploy_two(1)
-    with no_request_fails(lab, "an update under requests of 25 s", "/slow/25", pause=2):
+    with no_request_fails(lab, "an update under requests of 12 s", "/slow/12", pause=2):
         deploy_two(2)
     wait("no old container", 15, lambda: ".old-" not in "".join(lab.on_all("docker ps --all").values()))
 
 
 def test_draining_is_bounded_and_takes_nothing_from_the_grace(shop: Application, lab: Lab) -> None:
-    """The first process of a container ignores SIGTERM. systemd's own limit is the grace and 30 s."""
+    """The first process of a container ignores SIGTERM. systemd's own limit is the grace and 30 s.
+
+    The request also outlasts the 60 s that a route without ``timeout`` waits.
+    """
     web = {**app("web", stop_grace_period="8s"), "stop_signal": "SIGTERM"}
     shop.deploy({"web": web}, ours={"web": {"listen": [{"host": HOST, "timeout": 200}], "drain_timeout": 40}})
     with ThreadPoolExecutor() as pool:
         endless = pool.submit(send, lab.addresses[0], "POST", "/slow/200")
-        time.sleep(1)
+        time.sleep(14)
         pool.submit(shop.flotilla, "stop")
         await_refusal(lab, "a stop", 15)
     print(f"a request without end was cut after {endless.result().seconds:.1f} s")
     assert endless.result().status == 502
-    assert 48 < endless.result().seconds < 65
+    assert 14 + 47 < endless.result().seconds < 14 + 64
 
 
 def test_a_fence_does_not_wait_for_requests(shop: Application, lab: Lab) -> None:

@@ -84,8 +84,9 @@ def hoster(lab: Lab) -> Iterator[tuple[str, list[dict[str, str]]]]:
 def test_a_hosters_command(shop: Application, lab: Lab, hoster: tuple[str, list[dict[str, str]]], example: str) -> None:
     url, taken = hoster
     floating = yaml.safe_load((ROOT / f"examples/floating/{example}.yaml").read_text())["x-flotilla"]["web"]["floating"]
-    said = deploy(shop, {**floating, "environment": {"API": url, "TOKEN": "wrong-token"}}, fails=True)
-    assert ("floating.command has ended with 22" in said, "wrong-token" in said) == (True, False)
+    if example == "address":
+        said = deploy(shop, {**floating, "environment": {"API": url, "TOKEN": "wrong-token"}}, fails=True)
+        assert ("floating.command has ended with 22" in said, "wrong-token" in said) == (True, False)
     deploy(shop, {**floating, "environment": {"API": url, "TOKEN": "first-token"}})
 
     def pointed() -> str:

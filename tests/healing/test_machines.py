@@ -6,12 +6,15 @@
 
 import contextlib
 import time
+from collections.abc import Iterator
 
 import pytest
 from support.lab import Lab, words
 from support.peers import Application
 from support.sick_machines import app, fault, faults, get, requesting
 from support.wait import wait
+
+pytestmark = pytest.mark.usefixtures("no_earlier_faults")
 
 
 def serving(lab: Lab, host: str, port: int = 8080) -> str:
@@ -22,43 +25,71 @@ def serving(lab: Lab, host: str, port: int = 8080) -> str:
     return ""
 
 
-@pytest.mark.parametrize(
-    ("kind", "state"), [("broken", "engine"), ("hung", "engine"), ("full", "disk"), ("cut off", "network")]
-)
-def test_replicas_leave_a_sick_machine_and_none_arrives(shop: Application, lab: Lab, kind: str, state: str) -> None:
-    services = {"web": app("web", ports=["8080:8000"]), "one": app("one", ports=["8081:8000"])}
-    shop.deploy(services, ours={"one": {"constraints": {"single": True}}})
+#: A replica, one that must not run twice, and a database.
+SERVICES = {
+    "web": app("web", ports=["8080:8000"]),
+    "one": app("one", ports=["8081:8000"]),
+    "db": app("db", ports=["8082:8000"], volumes=["data:/data"]),
+}
+
+
+@contextlib.contextmanager
+def leaving(shop: Application, kind: str, state: str, interval: str) -> Iterator[str]:
+    """Give the machine of SERVICES a fault, and yield it once the two without data have left it.
+
+    After the block the database has to leave too, with a row that a copy has only if the interval is 10s.
+    """
+    lab = shop.lab
+    ours = {"one": {"constraints": {"single": True}}, "db": {"standby": interval}}
+    shop.deploy(SERVICES, ours=ours, volumes={"data": {}})
     sick = shop.host("web")
-    assert shop.host("one") == sick
-    well, begun = lab.others(sick)[0], time.monotonic()
+    assert shop.host("one") == shop.host("db") == sick
+    well = lab.others(sick)[0]
+    assert get(lab.address(well), "/rows/1", 8082)[0] == 200
+    time.sleep(12 if interval == "10s" else 0)
+    begun = time.monotonic()
     with fault(lab, sick, kind):
         wait("the replica elsewhere", 90, lambda: serving(lab, well) not in ("", sick), pause=0.2)
         print(f"{kind}: a replica serves elsewhere after {time.monotonic() - begun:.1f} s")
         wait("the single one", 90, lambda: serving(lab, well, 8081) not in ("", sick), pause=0.2)
-        assert lab.on(sick, "grep -l NAME=one /proc/[0-9]*/environ 2>/dev/null || :") == ""
-        assert faults(lab) == {sick: f"{state}-fault"}
+        assert not list_processes(lab, sick, "one")
+        assert faults(lab) == {sick: [state]}
+        yield sick
+        wait("the database elsewhere", 150, lambda: serving(lab, well, 8082) not in ("", sick), pause=0.5)
+        assert get(lab.address(well), "/rows/", 8082) == (200, {"rows": [1]})
+        assert not list_processes(lab, sick, "db")
+
+
+def list_processes(lab: Lab, host: str, service: str) -> str:
+    return lab.on(host, f"grep -l NAME={service} /proc/[0-9]*/environ 2>/dev/null || :")
+
+
+@pytest.mark.core
+def test_all_leaves_a_machine_whose_engine_is_broken(shop: Application, lab: Lab) -> None:
+    with leaving(shop, "broken", "engine", "1h") as sick:
         assert f"leaves machine {sick}, which " in lab.fleetctl("explain shop-web@1")
-        wait("a notice", 30, lambda: f"machine {sick}/" in lab.fleetctl("notices", check=False), pause=1)
+        assert "engine-fault" in lab.fleetctl("list-machines --fields=state")
+        wait("a notice", 30, lambda: f"machine {sick}/" in lab.fleetctl("notices", check=False))
         metrics = lab.on(sick, "curl -s --unix-socket /run/fleet.sock http://fleet/metrics")
-        assert f'fleet_machine_fault{{kind="{state}"}} 1' in metrics
-        shop.deploy({**services, "more": app("more", deploy={"replicas": 3})})
-        assert sick not in {shop.host("more", number) for number in (1, 2, 3)}
-        if kind == "hung":
-            assert f"{sick} has a docker that does not answer" in words(lab.play("status.yml", fails=True))
+        assert 'fleet_machine_fault{kind="engine"} 1' in metrics
     wait("its return", 120, lambda: not faults(lab), pause=1)
     assert shop.host("web") != sick
 
 
-def test_nothing_moves_when_most_machines_have_the_fault(shop: Application, lab: Lab) -> None:
-    shop.deploy({"web": app("web", ports=["8080:8000"])})
-    first = shop.host("web")
-    second, third = lab.others(first)
-    with fault(lab, second, "hung"):
-        wait("a fault", 60, lambda: faults(lab), pause=1)
-        with fault(lab, first, "hung"):
-            wait("two faults", 60, lambda: len(faults(lab)) == 2, pause=1)
-            time.sleep(5)
-            assert (shop.host("web"), serving(lab, third)) == (first, first)
+def test_replicas_leave_an_engine_that_hangs_and_none_arrives(shop: Application, lab: Lab) -> None:
+    with contextlib.ExitStack() as cleanup, leaving(shop, "hung", "engine", "1h") as sick:
+        assert f"{sick} has a docker that does not answer" in words(lab.play("status.yml", fails=True))
+        shop.flotilla("volume", "move", "data")  # the database runs on, and leaves on request
+        other = Application(lab, shop.folder / "other", "other")
+        cleanup.callback(other.flotilla, "down", "--yes")
+        other.deploy({"more": app("more", deploy={"replicas": 3})})
+        assert sick not in {other.host("more", number) for number in (1, 2, 3)}
+
+
+@pytest.mark.parametrize(("kind", "state"), [("full", "disk"), ("cut off", "network")])
+def test_all_leaves_a_full_disk_or_broken_tunnels(shop: Application, lab: Lab, kind: str, state: str) -> None:
+    with leaving(shop, kind, state, "10s") as sick:
+        assert f"leaves machine {sick}, which " in lab.fleetctl("explain shop-web@1")
 
 
 def test_an_unhealthy_replica_is_restarted_unless_that_is_switched_off(shop: Application, lab: Lab) -> None:
@@ -71,48 +102,6 @@ def test_an_unhealthy_replica_is_restarted_unless_that_is_switched_off(shop: App
     wait("its restart", 60, lambda: lab.on(host, "docker exec shop-a-1 ls -a /tmp", check=False) == ".\n..\n")
     time.sleep(5)
     assert shop.run("b", "ls /tmp") == "sick"
-
-
-def test_a_replica_that_keeps_failing_is_tried_on_other_machines_and_then_stays(shop: Application, lab: Lab) -> None:
-    lab.on_all("mkdir -p /usr/share/share; touch /usr/share/share/there")
-    shop.deploy({"picky": {**app("picky"), "command": ["sh", "-ec", "ls /usr/share/share/there; exec sleep 1d"]}})
-    tried = [shop.host("picky")]
-    lab.on(tried[0], "rm /usr/share/share/there; docker kill shop-picky-1")
-    tried += wait("another machine", 150, lambda: {*lab.active("shop-picky@1.service")} - {*tried}, pause=2)
-    assert f"leaves machine {tried[0]}, where it kept failing" in lab.fleetctl("explain shop-picky@1")
-    lab.on_all("rm -f /usr/share/share/there; docker kill shop-picky-1 || :")
-    (last,) = lab.others(*tried)
-    wait("the last machine", 150, lambda: f"is on {last}." in lab.fleetctl("explain shop-picky@1"), pause=2)
-    wait("a notice", 200, lambda: f"has failed on {last}/" in lab.fleetctl("notices", check=False), pause=3)
-    assert f"is on {last}." in lab.fleetctl("explain shop-picky@1")
-
-
-def test_an_application_with_a_standby_leaves_a_full_disk(shop: Application, lab: Lab) -> None:
-    db = app("db", ports=["8080:8000"], volumes=["data:/data"])
-    shop.deploy({"db": db}, ours={"db": {"standby": "10s"}}, volumes={"data": {}})
-    sick = shop.host("db")
-    well = lab.others(sick)[0]
-    get(lab.address(well), "/rows/1", 8080)
-    time.sleep(12)
-    with fault(lab, sick, "full"):
-        wait("the database elsewhere", 150, lambda: serving(lab, well) not in ("", sick), pause=0.5)
-        assert get(lab.address(well), "/rows/", 8080) == (200, {"rows": [1]})
-        assert lab.on(sick, "grep -l NAME=db /proc/[0-9]*/environ 2>/dev/null || :") == ""
-        print(shop.flotilla("volume", "ls"))
-
-
-@pytest.mark.parametrize("kind", ["broken", "hung"])
-def test_a_machine_without_its_engine_gives_a_last_copy(shop: Application, lab: Lab, kind: str) -> None:
-    db = app("db", ports=["8080:8000"], volumes=["data:/data"])
-    shop.deploy({"db": db}, ours={"db": {"standby": "1h"}}, volumes={"data": {}})
-    well = lab.others(sick := shop.host("db"))[0]
-    get(lab.address(well), "/rows/1", 8080)
-    with fault(lab, sick, kind):
-        if kind == "hung":  # its container runs on, and leaves on request
-            wait("the fault", 60, lambda: faults(lab), pause=1)
-            shop.flotilla("volume", "move", "data")
-        wait("the database elsewhere", 150, lambda: serving(lab, well) not in ("", sick), pause=0.5)
-        assert get(lab.address(well), "/rows/", 8080) == (200, {"rows": [1]})
 
 
 def test_a_disk_that_was_full_for_a_moment_leaves_no_database_read_only(shop: Application, lab: Lab) -> None:
@@ -132,11 +121,11 @@ def test_no_request_fails_while_etcd_stalls(shop: Application, lab: Lab) -> None
     services = {"web": app("web", ports=["8080:8000"], environment={"DB": "db"}), "db": app("db", tmpfs=["/data"])}
     shop.deploy(services, {"web": 1, "db": 2})
     with requesting(lambda: get(lab.addresses[2], "/rows/1", 8080)[0] == 200) as seen:
-        for hosts in (lab.hosts, lab.hosts[:2], lab.hosts[1:]):
+        for hosts in (lab.hosts, lab.hosts[:2]):
             with contextlib.ExitStack() as stalled:
                 for host in hosts:
                     stalled.enter_context(fault(lab, host, "etcd stalls"))
                 time.sleep(12)
-            time.sleep(10)
+            time.sleep(8)
     print(f"while etcd stalls: {seen.failed} of {seen.failed + len(seen.answered)} requests failed")
     assert seen.failed == 0

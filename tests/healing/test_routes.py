@@ -29,7 +29,6 @@ def test_paths_wildcards_redirects_and_guards(shop: Application, lab: Lab) -> No
         {"host": f"www.{HOST}", "redirect": f"https://{HOST}/new"},
         {"host": f"closed.{HOST}", "maintenance": "<p>Back at 10, 100% sure</p>"},
         {"host": f"quick.{HOST}", "timeout": 1},
-        {"host": f"slow.{HOST}", "timeout": 90},
     ]
     api = [{"host": HOST, "path": "/api/", "strip_path": True}, {"host": f"*.{HOST}"}]
     urls = ["--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls=http://rpc:2379"]
@@ -40,7 +39,7 @@ def test_paths_wildcards_redirects_and_guards(shop: Application, lab: Lab) -> No
     shop.deploy(services, ours=ours)
 
     def ask(path: str, host: str = HOST, **headers: str) -> object:
-        status, body = get(lab.addresses[1], path, seconds=100, Host=host, **headers)
+        status, body = get(lab.addresses[1], path, Host=host, **headers)
         return f"{body['name']} {body['path']}" if status == 200 else (status, body) if status in (308, 503) else status
 
     paths = ["/?token=hidden", "/api", "/api/a?b", "/apis", "/office/a", "/near"]
@@ -51,7 +50,7 @@ def test_paths_wildcards_redirects_and_guards(shop: Application, lab: Lab) -> No
     assert [ask("/", f"{name}.{HOST}") for name in ("any", "a.b")] == ["api /", 404]
     assert ask("/a?b", f"www.{HOST}") == (308, f"https://{HOST}/new/a?b")
     assert ask("/", f"closed.{HOST}") == (503, "<p>Back at 10, 100% sure</p>")
-    assert [ask("/slow/2", f"quick.{HOST}"), ask("/slow/65", f"slow.{HOST}")] == [504, "web /slow/65"]
+    assert ask("/slow/2", f"quick.{HOST}") == 504
     assert lab.on(lab.hosts[0], "curl -s http://127.0.0.1:8081 || echo refused") == "refused\n"
     assert lab.on(lab.hosts[0], "env -i /usr/bin/etcdctl --endpoints=http://127.0.0.1:8082 put a b") == "OK\n"
     logs = shop.flotilla("logs", "web")

@@ -62,10 +62,9 @@ def fault(lab: Lab, host: str, kind: str) -> Iterator[None]:
         lab.on(host, FAULTS[kind][1])
 
 
-def faults(lab: Lab) -> dict[str, str]:
-    """The state of each host that is not ready, as list-machines shows it."""
-    rows = (line.split() for line in lab.fleetctl("list-machines --no-legend --fields=host,state").splitlines())
-    return {row[0]: row[1] for row in rows if len(row) == 2 and row[1] != "ready"}
+def faults(lab: Lab) -> dict[str, list[str]]:
+    """The kinds of the faults of each host that has any."""
+    return {one.name: [kind for kind, _text in one.faults] for one in lab.machines() if one.faults}
 
 
 def app(name: str, **more: Any) -> dict[str, Any]:
