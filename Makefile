@@ -143,6 +143,7 @@ soak: venv base ## thousands of changes and crashes of units, then 29 years with
 
 .PHONY: chaos
 chaos: export FAULTS_HOSTS = $(HOSTS)
+chaos: export CHAOS_SECONDS ?= 60
 chaos: venv base ## random faults on local hosts (HOSTS=3, CHAOS_SECONDS=60, CHAOS_RUNS=1, TEST_SEED=...), judged by a witness
 	$(BIN)/pytest tests/faults/test_chaos.py -v -rP --durations=0
 	$(BIN)/pytest tests/healing/test_chaos.py -v -rP

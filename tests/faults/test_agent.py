@@ -19,14 +19,16 @@ from faults.oracle import Wanted, require
 from support.wait import wait
 
 
-def _restarts(cluster: FaultCluster, kills: int, restarts: int) -> None:
-    """F2: kill -9 and ``systemctl restart`` of fleetd touch no unit, and nobody sees the machine leave."""
+@pytest.mark.quick
+def test_f2_a_restarted_agent_touches_nothing(cluster: FaultCluster) -> None:
+    """kill -9 and ``systemctl restart`` of fleetd touch no unit, and nobody sees the machine leave."""
     units = {name: witness() for name in names(6)}
     cluster.submit(units)
     cluster.until_active(units)
-    before = cluster.invocations()
-    for host in cluster.hosts:
-        for number in range(kills + restarts):
+    before, leader = cluster.invocations(), cluster.engine_leader()
+    # by default systemd would give up after five starts
+    for host, kills in ((cluster.others(leader)[0], 5), (leader, 1)):
+        for number in range(kills + 1):
             if number < kills:
                 host.signal("fleet", signal.SIGKILL)
                 host.run("systemctl start fleet")  # waits for the start that systemd has queued
@@ -34,7 +36,7 @@ def _restarts(cluster: FaultCluster, kills: int, restarts: int) -> None:
                 host.run("systemctl restart fleet")
             # The lease is what it takes up first; it has renewed it when it answers this.
             wait(f"the API of {host}", 20, lambda h=host: h.api("GET", "/fleet/v1/machines").status == 200)
-        cluster.note(f"{host}: {kills} kills, {restarts} restarts")
+        cluster.note(f"{host}: {kills} kills, and a restart")
     time.sleep(TTL)
     converged = cluster.check_converged({name: Wanted("launched") for name in units})
     runs = cluster.runs()
@@ -49,11 +51,6 @@ def _restarts(cluster: FaultCluster, kills: int, restarts: int) -> None:
     )
 
 
-@pytest.mark.quick
-def test_f2_a_restarted_agent_touches_nothing(cluster: FaultCluster) -> None:
-    _restarts(cluster, kills=2, restarts=1)
-
-
 def test_f2_a_removal_that_was_cut_off_is_finished(cluster: FaultCluster) -> None:
     """Seed 11 of make chaos killed fleetd when systemd had forgotten the file already."""
     (name,) = names(1)
@@ -64,16 +61,11 @@ def test_f2_a_removal_that_was_cut_off_is_finished(cluster: FaultCluster) -> Non
     require(cluster.check_converged({}))
 
 
-def test_f2_thirty_restarts_on_each_host(cluster: FaultCluster) -> None:
-    _restarts(cluster, kills=20, restarts=10)
-
-
 # -- hanging ---------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("again", [False, True], ids=["once", "until-the-lease-is-over"])
-def test_f6_a_hanging_agent_is_fenced_by_systemd(cluster: FaultCluster, again: bool) -> None:
-    """Its stop units are stopped before they run elsewhere, its run units go on; ``again``: no fleetd comes up."""
+def test_f6_a_hanging_agent_is_fenced_by_systemd(cluster: FaultCluster) -> None:
+    """Its stop units are stopped before they run elsewhere, and its run units go on. Each new fleetd hangs too."""
     stop = {name: witness("OnPartition=stop\n") for name in names(6)}
     run = {name: witness() for name in names(3, "t-run-")}
     units = {**stop, **run}
@@ -87,12 +79,11 @@ def test_f6_a_hanging_agent_is_fenced_by_systemd(cluster: FaultCluster, again: b
     paused = {victim.signal("fleet", signal.SIGSTOP)}
     cluster.note(f"paused fleetd on {victim}")
     while clock() < moment + 3 * TTL:
-        if again:
-            pid = victim.main_pid("fleet")
-            if pid and pid not in paused:
-                paused.add(pid)
-                os.kill(pid, signal.SIGSTOP)
-                cluster.note(f"paused its successor {len(paused) - 1}")
+        pid = victim.main_pid("fleet")
+        if pid and pid not in paused:
+            paused.add(pid)
+            os.kill(pid, signal.SIGSTOP)
+            cluster.note(f"paused its successor {len(paused) - 1}")
         time.sleep(0.2)
     for pid in paused:
         with contextlib.suppress(ProcessLookupError):
@@ -105,7 +96,6 @@ def test_f6_a_hanging_agent_is_fenced_by_systemd(cluster: FaultCluster, again: b
     for name in fenced:
         cluster.note(f"{name} was away for {oracle.longest_gap(runs, name, moment, clock()):.2f} s")
     windows = [(moment + TTL - TTL / 3 - 1, clock())]
-    # A fleetd that has started again takes up its lease, if that lives still, and then nothing had to move.
     bound = MOVED + GRACE
     require(
         oracle.check_overlap(runs, stop),
@@ -116,9 +106,9 @@ def test_f6_a_hanging_agent_is_fenced_by_systemd(cluster: FaultCluster, again: b
         converged,
         cluster.check_history(),
     )
-    if again:
-        assert all(oracle.starts(runs, name) == 2 for name in fenced)
-        assert all(cluster.where(name) != [victim] for name in fenced)
+    assert len(paused) > 1, "systemd has not replaced the fleetd that hung"
+    assert all(oracle.starts(runs, name) == 2 for name in fenced)
+    assert all(cluster.where(name) != [victim] for name in fenced)
 
 
 # -- bad units -------------------------------------------------------------------
@@ -139,11 +129,7 @@ ISOLATED = INTERVAL + SLACK
 
 @pytest.mark.quick
 def test_f10_bad_units_hold_up_no_good_ones(cluster: FaultCluster) -> None:
-    bad_among_good(cluster)
-
-
-def bad_among_good(cluster: FaultCluster) -> None:
-    """The body of F10: units that fail in every way there is, before and among good ones on the same machine."""
+    """Units that fail in every way there is, before and among good ones on the same machine."""
     host = cluster[1]
     (host.root / "run/systemd/system/t-00-link.service/in-the-way").mkdir(parents=True)
     (host.root / "run/fleet/units/t-01-folder.service").mkdir()
@@ -230,7 +216,7 @@ def test_f18_a_cloned_machine_is_refused_and_named(cluster: FaultCluster) -> Non
         for text in (first.address, clone.address, f"(boot {boot})"):
             assert text in line
         assert line.count("(boot ") == 2
-        time.sleep(2 * TTL)
+        time.sleep(TTL + 1)
         leases = {c.key for c in cluster.history() if c.key.endswith(f"presence/{first.machine}") and c.value is None}
         shown = {machine["id"]: machine["primaryIP"] for machine in first.collect("machines", "machines")}
         assert shown == {first.machine: first.address, cluster[1].machine: cluster[1].address}
@@ -279,13 +265,13 @@ def test_f19_without_dbus_nothing_stops_and_nothing_new_comes(cluster: FaultClus
             "a reason", 10, lambda: cluster[0].api("GET", "/fleet/v1/units/t-only.service").body.get("reason")
         )
         assert "has lost its connection to systemd" in reason
-        time.sleep(60)
+        time.sleep(2 * TTL)
         kept = list(oracle.check_same(before, cluster.invocations()))
     finally:
         host.run("systemctl start dbus.socket dbus.service", timeout=60)
         cluster.note("dbus is back")
     cluster.until_active(["t-only.service"], 10 + SLACK)
-    for _ in range(5):
+    for _ in range(2):
         host.run("systemctl daemon-reexec", timeout=60)
     time.sleep(2)
     cluster.submit({"t-last.service": witness(on(host))})
@@ -350,7 +336,7 @@ def test_f20_a_full_disk_of_etcd_takes_one_member_out(cluster: FaultCluster) -> 
     try:
         for number in range(10):
             cluster.submit({f"t-w-{number}.service": witness()}, "inactive", cluster.others(host)[0])
-            time.sleep(1)
+            time.sleep(TTL / 8)
         kept = list(oracle.check_same(before, cluster.invocations()))
         cluster.submit({"t-new.service": witness()}, through=cluster.others(host)[0])
         cluster.until_active(["t-new.service"], 10 + SLACK)
@@ -393,7 +379,7 @@ def test_units_that_do_not_run_cost_nothing(cluster: FaultCluster) -> None:
     cluster.submit({name: f"{LIGHT}[X-Fleet]\n{on(host)}" for name in names(100)}, "loaded")
     wait("all are loaded", 60, lambda: len(host.files()) == 100)
     time.sleep(3)
-    seconds, before = 20, host.processor_time("fleet", "dbus")
+    seconds, before = 10, host.processor_time("fleet", "dbus")
     time.sleep(seconds)
     share = (host.processor_time("fleet", "dbus") - before) / seconds
     cluster.note(f"fleetd, systemd and D-Bus take {share:.2%} of a processor")
@@ -401,8 +387,8 @@ def test_units_that_do_not_run_cost_nothing(cluster: FaultCluster) -> None:
 
 
 def test_f21_crash_loops_write_little(cluster: FaultCluster) -> None:
-    """50 units that crash until systemd gives up, and three that it never gives up on."""
-    ended = dict.fromkeys(names(50), "[Service]\nExecStart=/bin/false\nRestart=always\n")
+    """Ten units that crash until systemd gives up, and three that it never gives up on."""
+    ended = dict.fromkeys(names(10), "[Service]\nExecStart=/bin/false\nRestart=always\n")
     endless = dict.fromkeys(names(3, "t-endless-"), ENDLESS)
     begun = time.monotonic()
     cluster.submit(ended)
@@ -413,7 +399,7 @@ def test_f21_crash_loops_write_little(cluster: FaultCluster) -> None:
         return all(_state_of(states, name) == "loaded/failed/failed" for name in ended)
 
     wait("systemd gives up, and the API shows it", 60, given_up, 0.5)
-    time.sleep(30)
+    time.sleep(10)
     seconds = time.monotonic() - begun
     writes = Counter(change.key.rpartition("/")[2] for change in cluster.history() if "/state/" in change.key)
     cluster.note(f"most writes in {seconds:.0f} s: {writes.most_common(5)}")

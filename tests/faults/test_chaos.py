@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """F32: chance decides what breaks, where and for how long, and every invariant holds all the while.
 
-``make chaos``: CHAOS_RUNS seeds (1), each with CHAOS_SECONDS of faults (60). TEST_SEED is the first seed.
+``make chaos``: CHAOS_RUNS seeds (1) from TEST_SEED on, each with CHAOS_SECONDS of faults (60; in the suite 15).
 """
 
 import os
@@ -19,7 +19,7 @@ from faults.test_etcd import Writer
 from support.seed import SEED
 
 RUNS = int(os.environ.get("CHAOS_RUNS", "1"))
-SECONDS = float(os.environ.get("CHAOS_SECONDS", "60"))
+SECONDS = float(os.environ.get("CHAOS_SECONDS", "15"))
 HEALED = MOVED + TTL
 """Seconds after healing in which a machine may not have heard yet that a unit moved: etcd's leader may be new, too."""
 WELL = 2 * HEALED + GRACE + SLACK

@@ -26,15 +26,13 @@ def _leads(cluster: FaultCluster) -> Host | None:
         return None
 
 
-@pytest.mark.quick
 def test_f8_a_paused_leader_wakes_up_as_nobody(cluster: FaultCluster) -> None:
     """A leader that is paused between a decision and its write, and wakes when others lead, is refused the write."""
     with cluster.fleetd_with("no_watchdog", "slow_engine"):
-        paused_leader(cluster)
+        _pause_leader(cluster)
 
 
-def paused_leader(cluster: FaultCluster) -> None:
-    """The body of F8, for engines that can be caught between decision and write."""
+def _pause_leader(cluster: FaultCluster) -> None:
     units = {name: witness() for name in names(4)}
     cluster.submit(units)
     cluster.until_active(units, 60)

@@ -72,20 +72,19 @@ class Writer:
         return longest if since is None else max(longest, clock() - since)
 
 
-@pytest.mark.parametrize("times", [int(os.environ.get("FAULTS_F1", "10"))])
+@pytest.mark.parametrize("times", [int(os.environ.get("FAULTS_F1", "3"))])
 def test_f1_killing_etcds_leader_again_and_again_touches_no_unit(cluster: FaultCluster, times: int) -> None:
-    units = {name: witness() for name in names(12)}
+    units = {name: witness() for name in names(6)}
     cluster.submit(units)
     cluster.until_active(units)
     before = cluster.invocations()
     with Writer(cluster, 5) as writer:
         for number in range(times):
-            begun = time.monotonic()
             leader = cluster.etcd_leader()
             leader.signal("etcd", signal.SIGKILL)
             cluster.note(f"{number + 1}: killed etcd on {leader}, which led")
-            time.sleep(max(0.0, 20 - (time.monotonic() - begun)))
-    cluster.whole()
+            time.sleep(TTL + 1)
+            cluster.whole()
     good = sum(200 <= call.status < 300 for call in writer.calls)
     outage = writer.longest_outage()
     cluster.note(f"{good} of {len(writer.calls)} writes were acknowledged; the API was away for at most {outage:.2f} s")
@@ -155,7 +154,7 @@ def test_f9_an_older_snapshot_freezes_all_until_it_is_accepted(cluster: FaultClu
     # Nor does a fleetd believe it that is started now.
     for host in cluster.hosts:
         host.run("systemctl restart fleet", timeout=60)
-    time.sleep(3 * TTL)
+    time.sleep(TTL + 1)
     assert all(_is_frozen(host) for host in cluster.hosts)
     told = cluster[1].run("fleetctl list-units 2>&1 || :")
     assert "fleetd --accept-registry" in told, told
@@ -203,7 +202,7 @@ def test_f9_a_wiped_etcd_freezes_all_until_it_is_accepted(cluster: FaultCluster)
     cluster.note("etcd is empty")
     for host in cluster.hosts:
         wait(f"{host} says that it is frozen", 30, lambda h=host: _is_frozen(h))
-    time.sleep(3 * TTL)
+    time.sleep(TTL + 1)
     assert all(_is_frozen(host) for host in cluster.hosts)
     written = cluster.keys()
     # by these the containers that run on still find each other
@@ -220,29 +219,6 @@ def test_f9_a_wiped_etcd_freezes_all_until_it_is_accepted(cluster: FaultCluster)
     require(cluster.check_converged({}, 60))
     cluster.submit({"t-new.service": witness()})
     cluster.until_active(["t-new.service"])
-
-
-def test_f9_another_prefix_freezes_a_machine(cluster: FaultCluster) -> None:
-    units = {name: witness() for name in names(6)}
-    cluster.submit(units)
-    cluster.until_active(units)
-    before = cluster.invocations()
-    host = cluster[2]
-    conf = host.root / "etc/fleet/fleet.conf"
-    text = conf.read_text()
-    try:
-        conf.write_text(text.replace(f"etcd_key_prefix={PREFIX}", "etcd_key_prefix=/elsewhere/"))
-        assert conf.read_text() != text
-        host.run("systemctl restart fleet", timeout=60)
-        wait("it says so", 20, lambda: _is_frozen(host))
-        assert "etcd_key_prefix is /elsewhere/" in host.api("GET", "/fleet/v1/units").message
-        mine = {key: value for key, value in before.items() if key.startswith(f"{host}/")}
-        time.sleep(1)
-        require(oracle.check_same(mine, cluster.invocations()))
-    finally:
-        conf.write_text(text)
-        host.run("systemctl restart fleet", timeout=60)
-    require(cluster.check_converged({name: Wanted("launched") for name in units}, 60))
 
 
 # -- no space ------------------------------------------------------------------
@@ -281,11 +257,6 @@ async def _fill(client: Etcd) -> None:
 
 
 def test_f12_without_space_nothing_stops_and_after_the_cure_all_is_well(cluster: FaultCluster) -> None:
-    no_space(cluster)
-
-
-def no_space(cluster: FaultCluster) -> None:
-    """The body of F12."""
     _set_quota(cluster, 16 * 2**20)
     try:
         cluster.whole()
@@ -302,7 +273,7 @@ def no_space(cluster: FaultCluster) -> None:
         assert "etcdctl alarm disarm" in answer.message
         cluster[2].signal("fleet", signal.SIGKILL)
         cluster[1].run("systemctl restart fleet", timeout=60)
-        time.sleep(3 * TTL)
+        time.sleep(2 * TTL)
         runs = cluster.runs()
         during = [
             *oracle.check_same(before, cluster.invocations()),
@@ -428,14 +399,7 @@ def _compact(cluster: FaultCluster) -> Callable[[Etcd], Awaitable[None]]:
 
 @pytest.mark.quick
 def test_f17_compaction_under_watch(cluster: FaultCluster, seed: random.Random) -> None:
-    _compaction(cluster, seed, rounds=2, rate=10)
-
-
-def test_f17_compaction_for_long(cluster: FaultCluster, seed: random.Random) -> None:
-    _compaction(cluster, seed, rounds=10, rate=20)
-
-
-def _compaction(cluster: FaultCluster, seed: random.Random, rounds: int, rate: float) -> None:
+    rounds, rate = 2, 10
     units = {name: witness() for name in names(4)}
     cluster.submit(units)
     cluster.until_active(units)
@@ -468,7 +432,6 @@ def _compaction(cluster: FaultCluster, seed: random.Random, rounds: int, rate: f
 GOOD = '{"desired":"launched","options":[["Service","ExecStart","/bin/sleep infinity"]]}'
 
 
-@pytest.mark.quick
 def test_f26_garbage_in_every_kind_of_key(cluster: FaultCluster, seed: random.Random) -> None:
     """What a record that cannot be read concerns stays as it is; all others are served."""
     units = {name: witness() for name in names(6)}

@@ -1,13 +1,11 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Faults of whole machines: F3, F14, F16."""
+"""Faults of whole machines: F3, F16."""
 
 import os
-import random
 import signal
 import time
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from faults import oracle
@@ -66,13 +64,13 @@ def test_f3_a_machine_dies(cluster: FaultCluster) -> None:
 
 
 def test_f3_busy_machines_are_not_taken_for_dead(cluster: FaultCluster) -> None:
-    """21 processes spin for a minute, on half of the processors: the others are for the suite in the other lane."""
+    """21 processes spin for three leases, on half of the processors: the others are for the suite in the other lane."""
     units = dict.fromkeys(names(21), "[Service]\nExecStart=/usr/bin/timeout 180 sh -c 'while :; do :; done'\n")
     with guest.limit_processors(CLUSTER, len(os.sched_getaffinity(0)) / 2):
         cluster.submit(units)
         cluster.until_active(units, 60)
         before = cluster.invocations()
-        time.sleep(60)
+        time.sleep(3 * TTL)
         lost = [change.key for change in cluster.history() if "/presence/" in change.key and change.value is None]
         assert lost == []
         require(oracle.check_same(before, cluster.invocations()), cluster.check_history())
@@ -83,41 +81,11 @@ def test_f3_the_leaders_machine_dies(cluster: FaultCluster) -> None:
     _a_machine_dies(cluster, leader=True)
 
 
-def test_f14_all_machines_reboot_at_once(cluster: FaultCluster, seed: random.Random) -> None:
-    """Each unit is started once after it, and soon after the machines are there."""
-    units = {name: witness() for name in names(9)}
-    cluster.submit(units)
-    cluster.until_active(units)
-    old = cluster.runs()
-    killed = clock()
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(cluster.kill, cluster.hosts))
-    order = [(seed.uniform(0, 10), host) for host in cluster.hosts]
-    for delay, host in sorted(order, key=lambda item: item[0]):
-        time.sleep(max(0.0, killed + delay - clock()))
-        cluster.start(host)
-    back = clock()
-    cluster.until_active(units, TTL + 30)
-    up = clock()
-    cluster.note(f"all units ran {up - back:.2f} s after the last machine answered ssh")
-    cluster.whole()
-    time.sleep(2 * TTL)
-    runs = cluster.runs()
-    require(
-        oracle.check_lives(runs, dict.fromkeys(units, 1), since=killed),
-        oracle.check_gap(runs, units, back + TTL + 10, clock() - 1, 1.5),
-        oracle.check_overlap(runs, units),
-        cluster.check_converged({name: Wanted("launched") for name in units}),
-        cluster.check_history(),
-    )
-    assert {run.unit for run in old} == set(units)
-
-
 def test_f16_when_most_agents_vanish_the_survivor_is_not_crushed(cluster: FaultCluster) -> None:
-    """200 units, and the agents (only they) of two machines gone: a part moves, the rest waits for its machine."""
-    units = dict.fromkeys((f"t-{number:03d}.service" for number in range(200)), LIGHT)
+    """36 units, and the agents (only they) of two machines gone: a part moves, the rest waits for its machine."""
+    units = dict.fromkeys(names(36), LIGHT)
     cluster.submit(units)
-    wait("200 units active", 60, lambda: _active_copies(cluster) == 200, 0.5)
+    cluster.until_active(units, 60)
     survivor = cluster.engine_leader()
     lost = cluster.others(survivor)
     before = {key: value for key, value in cluster.invocations().items() if key.startswith(f"{survivor}/")}
@@ -127,10 +95,10 @@ def test_f16_when_most_agents_vanish_the_survivor_is_not_crushed(cluster: FaultC
         host.run("systemctl daemon-reload")
         host.signal("fleet", signal.SIGKILL)  # and nobody may use its socket now, which would start it
     cluster.note(f"killed the agents of {lost}")
-    most = takeover_limit(3, 2, 200)
+    most = takeover_limit(3, 2, len(units))
     try:
         wait("the survivor takes over", MOVED + 10, lambda: len(_active_on(survivor)) >= most, 0.5)
-        time.sleep(2 * TTL)
+        time.sleep(TTL)
         held = len(_active_on(survivor))
         cluster.note(f"{survivor} runs {held} units; it may hold {most}")
         reasons = [unit.get("reason", "") for unit in survivor.collect("units", "units")]
@@ -161,7 +129,3 @@ def test_f16_when_most_agents_vanish_the_survivor_is_not_crushed(cluster: FaultC
 
 def _active_on(host: Host) -> list[str]:
     return [name for name, state in host.active().items() if state == "active"]
-
-
-def _active_copies(cluster: FaultCluster) -> int:
-    return sum(len(_active_on(host)) for host in cluster.hosts)

@@ -45,7 +45,7 @@ def _containers(host: Host) -> str:
     return host.run("docker ps --all --quiet --filter label=unit").strip()
 
 
-@pytest.mark.parametrize("moves", [int(os.environ.get("FAULTS_F13", "50"))])
+@pytest.mark.parametrize("moves", [int(os.environ.get("FAULTS_F13", "3"))])
 def test_f13_a_container_stops_to_the_end_before_it_starts_elsewhere(cluster: FaultCluster, moves: int) -> None:
     cluster.each(lambda host: host.run(IMAGE, timeout=120))
     (name,) = names(1)

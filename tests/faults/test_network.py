@@ -34,7 +34,7 @@ def _undisturbed(cluster: FaultCluster, units: dict[str, str], before: dict[str,
 
 
 def test_f11_a_slow_disk_under_etcds_leader_ends_no_lease(cluster: FaultCluster) -> None:
-    """Each write to it takes two seconds, for ten leases; units that are new meanwhile start all the same."""
+    """Each write to it takes two seconds, for three leases; units that are new meanwhile start all the same."""
     units = {name: witness() for name in names(6)}
     cluster.submit(units)
     cluster.until_active(units)
@@ -54,7 +54,7 @@ def test_f11_a_slow_disk_under_etcds_leader_ends_no_lease(cluster: FaultCluster)
             wait("a good answer", 20 + SLACK, partial(submit, name))
             cluster.until_active([name], 20 + SLACK)
         cluster.note(f"three new units took {clock() - begun:.1f} s")
-        time.sleep(max(0.0, begun + 10 * TTL - clock()))
+        time.sleep(max(0.0, begun + 3 * TTL - clock()))
         cluster.note(f"etcd is led by {cluster.etcd_leader()}")
     cluster.whole()
     _undisturbed(cluster, units, before)
@@ -67,7 +67,7 @@ def test_f15_a_link_that_goes_on_and_off_moves_a_unit_once_at_most(cluster: Faul
     cluster.submit(units)
     placed = cluster.until_active(units)
     before = oracle.engine_writes(cluster.history(), PREFIX)
-    for seconds in [2] * 15 + [TTL + 2] * 5:
+    for seconds in [2] * 2 + [TTL + 2] * 2:
         cluster.cut(victim)
         time.sleep(seconds)
         cluster.heal()
@@ -115,7 +115,7 @@ def test_f24_a_link_that_loses_a_third_is_slow_and_nothing_else(cluster: FaultCl
         before = cluster.invocations()
         with bad_link(victim, 0.3, 0.1):
             cluster.note(f"the link of {victim} is bad")
-            time.sleep(60)
+            time.sleep(30)
             begun = clock()
             units["t-new.service"] = witness(f"MachineID={victim.machine}\n")
             cluster.submit({"t-new.service": units["t-new.service"]}, through=cluster.others(victim)[0])

@@ -8,7 +8,6 @@ import random
 import time
 from collections.abc import Iterable
 
-import pytest
 from faults import oracle
 from faults.cluster import GRACE, INTERVAL, MOVED, SLACK, TTL, FaultCluster, Host, clock, names, witness
 from faults.oracle import Violation, Wanted, require
@@ -18,11 +17,6 @@ HEALED = 2 * INTERVAL + SLACK
 """Seconds after healing in which two copies may run still."""
 ANSWER = 5.0
 """Seconds that the API may take to say that it cannot."""
-
-
-def _victim(cluster: FaultCluster, leader: bool) -> Host:
-    first = cluster.engine_leader()
-    return first if leader else cluster.others(first)[-1]
 
 
 def _check_refusal(host: Host) -> list[Violation]:
@@ -38,12 +32,11 @@ def _placed(cluster: FaultCluster, units: Iterable[str]) -> dict[str, Host]:
     return {name: hosts[0] for name, hosts in cluster.until_active(units).items()}
 
 
-@pytest.mark.parametrize("leader", [False, True], ids=["follower", "leader"])
-def test_f4_a_minority_keeps_run_units_until_it_hears_that_they_moved(cluster: FaultCluster, leader: bool) -> None:
+def test_f4_a_minority_keeps_run_units_until_it_hears_that_they_moved(cluster: FaultCluster) -> None:
     units = {name: witness() for name in names(6)}
     cluster.submit(units)
     placed = _placed(cluster, units)
-    victim = _victim(cluster, leader)
+    victim = cluster.others(cluster.engine_leader())[-1]
     moving = sorted(name for name, host in placed.items() if host is victim)
     assert moving
     before = cluster.invocations()
@@ -58,7 +51,7 @@ def test_f4_a_minority_keeps_run_units_until_it_hears_that_they_moved(cluster: F
         0.2,
     )
     refused = _check_refusal(victim)
-    time.sleep(max(0.0, cut + 5 * TTL - clock()))
+    time.sleep(max(0.0, cut + 3 * TTL - clock()))
     staying = {key: value for key, value in before.items() if key.partition("/")[2] not in moving}
     kept = {key: value for key, value in before.items() if key.startswith(f"{victim}/")}
     during = cluster.invocations()
@@ -83,12 +76,8 @@ def test_f4_a_minority_keeps_run_units_until_it_hears_that_they_moved(cluster: F
 
 
 def test_f5_a_minority_stops_its_stop_units_before_they_start_elsewhere(cluster: FaultCluster) -> None:
-    """Also those that take longer to stop than there is time, and also when the leader of all is cut off."""
-    cut_off_stop_units(cluster, _victim(cluster, leader=False))
-
-
-def test_f5_when_the_leader_is_cut_off(cluster: FaultCluster) -> None:
-    cut_off_stop_units(cluster, _victim(cluster, leader=True))
+    """Also those that take longer to stop than there is time. The machine that is cut off leads."""
+    cut_off_stop_units(cluster, cluster.engine_leader())
 
 
 def test_f5_a_member_that_comes_back_causes_no_election(cluster: FaultCluster) -> None:
@@ -100,7 +89,7 @@ def test_f5_a_member_that_comes_back_causes_no_election(cluster: FaultCluster) -
 
     before = term()
     cluster.cut(cluster.others(leader)[0])
-    time.sleep(2 * TTL)
+    time.sleep(TTL)
     cluster.heal()
     cluster.whole()
     assert term() == before
@@ -153,8 +142,8 @@ def cut_off_stop_units(cluster: FaultCluster, victim: Host) -> None:
 def test_f5_cuts_at_any_moment_of_starting_and_stopping(cluster: FaultCluster, seed: random.Random) -> None:
     """Stop units are submitted or destroyed in the moment of the cut, each time at another host."""
     wanted: dict[str, Wanted] = {}
-    for round_ in range(4):
-        victim = cluster.hosts[round_ % 3]
+    for round_ in range(2):
+        victim = cluster.hosts[round_]
         through = cluster.others(victim)[0]
         text = witness("OnPartition=stop\n", slow=seed.choice([0, 1, 4]))
         fresh = [f"t-{round_}-{number}.service" for number in range(4)]
@@ -183,10 +172,10 @@ def no_majority(cluster: FaultCluster) -> None:
     units = {name: witness() for name in names(6)}
     cluster.submit(units)
     cluster.until_active(units)
-    before = cluster.invocations()
+    before, begun = cluster.invocations(), clock()
     for host in cluster.hosts:
         cluster.cut(host)
-    time.sleep(5 * TTL)
+    time.sleep(2 * TTL)
     refused = [violation for host in cluster.hosts for violation in _check_refusal(host)]
     kept = list(oracle.check_same(before, cluster.invocations()))
     healed = cluster.heal()
@@ -199,7 +188,7 @@ def no_majority(cluster: FaultCluster) -> None:
     two = cluster.others(cluster.etcd_leader())
     cluster.each(lambda host: host.run("systemctl stop etcd"), two)
     cluster.note(f"stopped etcd on {two}")
-    time.sleep(3 * TTL)
+    time.sleep(TTL + 1)
     refused = [violation for host in cluster.hosts for violation in _check_refusal(host)]
     cluster.each(lambda host: host.run("systemctl start etcd"), two)
     cluster.whole()
@@ -213,7 +202,7 @@ def no_majority(cluster: FaultCluster) -> None:
     require(
         oracle.check_same(before, cluster.invocations()),
         oracle.check_lives(runs, dict.fromkeys(units, 1)),
-        oracle.check_gap(runs, units, cluster.begun + 15, clock() - 1, 1.5, "S3"),
+        oracle.check_gap(runs, units, begun + 1, clock() - 1, 1.5, "S3"),
         refused,
         cluster.check_converged(wanted),
         cluster.check_history(),

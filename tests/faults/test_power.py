@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Power fails everywhere and comes back: late addresses and disks, a machine that stays away, jobs that were done."""
+"""F14: power fails everywhere. Late addresses and disks, a machine that stays away, jobs that were done."""
 
 import time
 
@@ -12,7 +12,6 @@ from localhosts.system import write_file
 from support.wait import wait
 
 from flotilla.fleetd.engine.engine import BOOT_SECONDS
-from flotilla.fleetd.engine.notices import SOON
 
 LATE = 10
 """Seconds after the start of etcd at which a host gets its address, or its disk."""
@@ -52,7 +51,7 @@ def _ran(cluster: FaultCluster) -> dict[str, int]:
     return {name: "".join(lines).count(name) for name in JOBS}
 
 
-def test_power_comes_back_late_and_to_two_of_three(cluster: FaultCluster) -> None:
+def test_f14_power_comes_back_late_and_to_two_of_three(cluster: FaultCluster) -> None:
     """Units return to their machines, those of the one that stays away move, and nothing is started twice."""
     units = {name: witness() for name in names(9)}
     before = _ran(cluster)
@@ -68,7 +67,11 @@ def test_power_comes_back_late_and_to_two_of_three(cluster: FaultCluster) -> Non
     first, second, absent = cluster.hosts
     _late(first, ADDRESS)
     _late(second, DISK)
-    cluster.start(first, second)
+    cluster.start(second)
+    # its etcd does not get through its start, and whoever logs in needs fleetd most
+    answer = wait("an answer", 30 + SLACK, lambda: (one := second.api("GET", "/fleet/v1/machines")).status and one)
+    assert (answer.status, "etcd" in answer.message) == (503, True)
+    cluster.start(first)
     mine = [name for name, host in placed.items() if host is not absent]
     cluster.until_active(mine, LATE + 60)
     back = clock()
@@ -89,18 +92,6 @@ def test_power_comes_back_late_and_to_two_of_three(cluster: FaultCluster) -> Non
     for name in JOBS:
         cluster.destroy(name)
     require(cluster.check_converged({name: Wanted("launched") for name in units}))
-
-
-def test_a_machine_that_boots_without_a_quorum_says_so(cluster: FaultCluster) -> None:
-    """Its etcd never gets through its start, and whoever logs in needs fleetd most."""
-    cluster.each(cluster.kill)
-    cluster.start(cluster[0])
-    answer = cluster[0].api("GET", "/fleet/v1/machines", timeout=30 + SLACK)
-    assert (answer.status, "etcd" in answer.message) == (503, True)
-    login = cluster[0].root / "run/fleet/motd"
-    wait("the login message", SOON + 30 + SLACK, lambda: "is cut off from the cluster" in login.read_text())
-    cluster.start(*cluster.others(cluster[0]))
-    wait("it is gone", 30 + SLACK, lambda: not login.exists() or "cut off" not in login.read_text())
 
 
 def test_at_a_shutdown_etcd_and_docker_stop_after_the_units(cluster: FaultCluster) -> None:

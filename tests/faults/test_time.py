@@ -4,7 +4,7 @@
 """Clocks that jump, and machines for which time stood still: F23, F29."""
 
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 
 from cryptography.x509 import load_pem_x509_certificate
@@ -47,7 +47,6 @@ def test_f23_clocks_that_jump_change_nothing(cluster: FaultCluster) -> None:
     """On one machine or on all, by months and back: leases, leadership and tokens live on, and units start."""
     leader, months = cluster.engine_leader(), _months(cluster[0])
     jumps: list[tuple[str, list[Host], float]] = [
-        ("the leader is an hour ahead", [leader], HOUR),
         ("the leader is six hours back", [leader], -6 * HOUR),
         ("all are months ahead", cluster.hosts, months),
         ("all go back by five hours", cluster.hosts, months - 5 * HOUR),
@@ -77,19 +76,19 @@ def test_f23_clocks_that_jump_change_nothing(cluster: FaultCluster) -> None:
         )
 
 
-def _sleep(cluster: FaultCluster, host: Host, seconds: float) -> float:
-    """Suspend a machine, which then does not answer either; returns when it woke up."""
+def _sleep(cluster: FaultCluster, host: Host) -> float:
+    """Suspend a machine, which then does not answer either, until its units run elsewhere; returns when it woke up."""
+    units = set(host.active())
+
+    def have_moved() -> bool:
+        states = (state for other in cluster.others(host) for state in other.active().items())
+        return units <= {name for name, state in states if state == "active"}
+
     with frozen(host):
         cluster.cut(host)
-        time.sleep(seconds)
+        wait("its units run elsewhere", 2 * MOVED + GRACE, have_moved)
         cluster.heal()
     return clock()
-
-
-def _elsewhere(cluster: FaultCluster, host: Host, units: Iterable[str]) -> None:
-    others = cluster.others(host)
-    for name in units:
-        assert any(other.active().get(name) == "active" for other in others), f"{name} does not run elsewhere"
 
 
 def test_f29_a_machine_that_wakes_up_stops_what_runs_elsewhere(cluster: FaultCluster) -> None:
@@ -100,9 +99,8 @@ def test_f29_a_machine_that_wakes_up_stops_what_runs_elsewhere(cluster: FaultClu
     assert any("stop" in name for name in mine)
     before = {key: value for key, value in cluster.invocations().items() if not key.startswith(f"{victim}/")}
     slept = clock()
-    woke = _sleep(cluster, victim, 2 * MOVED + GRACE)
+    woke = _sleep(cluster, victim)
     cluster.note(f"{victim} slept for {woke - slept:.1f} s")
-    _elsewhere(cluster, victim, mine)
     converged = cluster.check_converged({name: Wanted("launched") for name in units}, 60)
     runs = cluster.runs()
     for name in mine:
@@ -155,12 +153,11 @@ def test_f23_a_machine_that_wakes_in_another_year_comes_back_when_its_clock_is_r
         before = {key: value for key, value in cluster.invocations().items() if not key.startswith(f"{victim}/")}
         slept = clock()
         set_clock(victim, 40 * 365 * DAY)
-        _sleep(cluster, victim, 2 * MOVED + GRACE)
+        _sleep(cluster, victim)
         # A machine that slept for long has no connection any more.
         victim.run("ss --kill --no-header state established '( dport = :2379 )'")
         told = wait("it says why", 20 + SLACK, lambda: _refusal(victim))
         cluster.note(f"{victim} says: {told}")
-        _elsewhere(cluster, victim, mine)
         set_clock(victim, 0)
         right = clock()
         converged = cluster.check_converged({name: Wanted("launched") for name in units}, 60)

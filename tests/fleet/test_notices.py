@@ -313,6 +313,22 @@ async def test_the_command_is_told_once_by_one_machine(tmp_path: Path, monkeypat
     assert not second.login.exists()
 
 
+async def test_a_machine_that_has_never_reached_etcd_says_so_at_a_login(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rig, clock = NoticeRig(EtcdServer(), tmp_path, A), [notifier.now()]
+    monkeypatch.setattr(notifier, "now", lambda: clock[0])
+    lease, rig.presence.lease = rig.presence.lease, None
+    await rig.notifier.look()
+    assert not rig.login.exists()
+    clock[0] += n.SOON
+    await rig.notifier.look()
+    assert "is cut off from the cluster" in rig.login.read_text()
+    rig.presence.lease = lease
+    await rig.look()
+    assert not rig.login.exists()
+
+
 async def test_who_leads_no_more_writes_no_notices(tmp_path: Path) -> None:
     server = EtcdServer()
     rig = NoticeRig(server, tmp_path, A)
