@@ -264,7 +264,7 @@ test-monitoring: venv apt-lists base ## Prometheus on three hosts, and an alert 
 	$(BIN)/pytest -v tests/monitoring
 
 .PHONY: test-backup
-test-backup: venv apt-lists base ## backups, restores, clones and verifications of PostgreSQL under load; a generated history (BACKUP_MB=50)
+test-backup: venv apt-lists base ## backups, restores, clones and verifications of PostgreSQL under load; a generated history (BACKUP_MB=10)
 	$(BIN)/pytest -v -rP tests/backup
 
 .PHONY: test-old-units
