@@ -106,6 +106,14 @@ class Shop:
     def starts(self, unit: str) -> int:
         return sum(machine.systemd.starts[unit] for machine in self.cluster.machines)
 
+    def await_operation(self) -> None:
+        """Wait until no backup, restore or repetition of migrations is under way."""
+
+        def has_ended() -> bool:
+            return not self.cluster.run(self.cluster.api.volumes.read_image()).get_protection("shop").operation
+
+        wait("the operation's end", SECONDS, has_ended, pause=0.05)
+
     def files(self) -> list[str]:
         return self.cluster.run(self.cluster.store.files.names())
 

@@ -86,7 +86,7 @@ def holding(shop: Shop, kind: str, held: Task) -> Iterator[None]:
     wait("the call", SECONDS, lambda: held in cluster.tasks, pause=0.02)
     yield
     cluster.held.clear()
-    wait("the operation's end", SECONDS, lambda: not read_record(shop).operation, pause=0.05)
+    shop.await_operation()
 
 
 @pytest.mark.usefixtures("etcd_process")

@@ -269,6 +269,7 @@ def test_a_failover_repeats_a_migration_that_the_copy_lacks(shop: Shop) -> None:
     (machine,) = (one for one in cluster.machines if one.id[0] == first.host[-1])
     wait("the migration on the standby", SECONDS, lambda: machine.systemd.starts[unit], pause=0.05)
     cluster.failures.clear()
+    shop.await_operation()
     shop.ok("up")
     assert machine.systemd.starts[unit] == 1
 
