@@ -26,7 +26,7 @@ import yaml
 from support import pebble
 from support.backup_server import serve_backups
 from support.commands import ROOT
-from support.lab import Lab
+from support.lab import DISTRIBUTION_ETCD, Lab
 from support.road import images
 from support.road.user import User, create_user
 from support.wait import wait
@@ -143,7 +143,7 @@ def prepare(lab: Lab, user: User, authority: pebble.Authority) -> None:
         shutil.copy(lab.ssh_config.with_name(name), user.home / ".ssh")
     for name, text in SOURCES.items():
         (user.home / "shop" / name).write_text(text)
-    of_etcd = {name: value for name, value in lab.variables.items() if name.startswith("etcd_")}
+    of_etcd = {name: value for name, value in lab.variables.items() if name.startswith("etcd_")} or DISTRIBUTION_ETCD
     if archive := of_etcd.get("etcd_release_url"):  # its folder may be closed to the user
         of_etcd["etcd_release_url"] = shutil.copy(archive, user.home)
     (user.home / "cluster/group_vars/all.json").write_text(json.dumps(of_etcd))
