@@ -294,4 +294,6 @@ def _demo(cluster: SimulatedCluster, ids: dict[str, str]) -> list[dict[str, obje
             operations += cluster.operations(f"{unit}.service", ids[name], **failed.get(unit, {}))
         operations += cluster.operations("node-exporter.service", ids[name], text=GLOBAL)
     reason = "none of 6 machines fits: 6 lack metadata disk=hdd"
-    return [*operations, *cluster.operations("backup.service", "", reason=reason)]
+    operations += cluster.operations("backup.service", "", reason=reason)
+    # the global unit's own key comes with each machine, and a transaction may write a key once
+    return list({one["requestPut"]["key"]: one for one in operations}.values())
