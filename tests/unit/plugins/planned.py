@@ -61,7 +61,17 @@ def three(seen: t.Mapping[str, t.Any] | None = None, **variables: t.Any) -> Clus
     return cluster(*(host(number, seen, **variables) for number in (1, 2, 3)))
 
 
-class Memory(Disk):
+class WarmDisk(Disk):
+    """A disk that packs programs and compiles templates once for all tests, which is most of a plan's time."""
+
+    _first = Disk("/nonexistent", keep=False)
+
+    def __init__(self, *arguments: t.Any, **options: t.Any) -> None:
+        super().__init__(*arguments, **options)
+        self._programs, self._templates = self._first._programs, self._first._templates
+
+
+class Memory(WarmDisk):
     """The real templates, and the user's files by their paths."""
 
     def __init__(self, **files: str) -> None:

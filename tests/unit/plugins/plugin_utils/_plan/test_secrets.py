@@ -34,7 +34,7 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import (
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Write
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._store import Store
-from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import host
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import WarmDisk, host
 
 NAMES = ("core-01", "core-02", "core-03")
 # The first host is a member of etcd and no machine.
@@ -63,7 +63,7 @@ class World:
         self.root_password = (self.pki / "etcd-users/root").read_text()
 
     def disk(self) -> Disk:
-        return Disk(str(self.folder), True, store=self.store)
+        return WarmDisk(str(self.folder), True, store=self.store)
 
     def cluster(self, playing=NAMES, reveal=False, **variables) -> Cluster:
         hosts = {}
