@@ -17,7 +17,7 @@ from support.seed import SEED
 
 def pytest_configure(config: pytest.Config) -> None:
     """Make the marker known, as unknown ones are errors."""
-    config.addinivalue_line("markers", "quick: takes little time; part of make test")
+    config.addinivalue_line("markers", "quick: takes little time; make test-faults-quick runs it")
 
 
 @pytest.fixture(scope="session")
