@@ -287,12 +287,22 @@ test-trixie: venv base pinned-etcd ## the scenarios that use the system's packag
 test-in-use: venv base pinned-etcd ## a host with docker, containers, a proxy and a firewall joins, and is what it was after reset.yml
 	$(BIN)/molecule test --scenario-name in_use
 
-.PHONY: test-etcd test-etcd-core
-test-etcd: venv base ## discovery, certificates, upgrades and losses of etcd on local hosts
-	$(BIN)/pytest tests/daytwo
+.PHONY: test-etcd test-etcd-members test-etcd-core test-etcd-secrets test-etcd-upkeep
+ETCD_MEMBERS := $(patsubst %,tests/daytwo/test_%.py,forks growing killed lost_machines members swap)
+ETCD_SECRETS := $(patsubst %,tests/daytwo/test_%.py,certificates renewal secrets)
+test-etcd: test-etcd-members test-etcd-secrets test-etcd-upkeep ## the next three
 
-test-etcd-core: venv base ## of those, members that are added, removed and lost
-	$(BIN)/pytest tests/daytwo/test_members.py tests/daytwo/test_lost_machines.py
+test-etcd-members: venv base ## members of etcd that are added, removed and lost, and plays that are killed
+	$(BIN)/pytest -v $(ETCD_MEMBERS)
+
+test-etcd-secrets: venv base ## certificates and secrets that are renewed, rotated and recovered
+	$(BIN)/pytest -v $(ETCD_SECRETS)
+
+test-etcd-upkeep: venv base ## discovery, maintenance, reboots and upgrades of etcd
+	$(BIN)/pytest -v tests/daytwo $(addprefix --ignore=,$(ETCD_MEMBERS) $(ETCD_SECRETS))
+
+test-etcd-core: venv base
+	$(BIN)/pytest -v -m core tests/daytwo
 
 CORES := test-backup-core test-healing-core test-network-core test-volumes-core
 .PHONY: test-backup-core test-healing-core test-network-core test-volumes-core

@@ -127,7 +127,7 @@ class Table:
                 yield f"{pattern} matches no file: correct it, or delete it"
         for name in self.suites.keys() - targets:
             yield f"{name} is no target of the Makefile"
-        for name in {name for name in targets if name.startswith("test-")} - self.suites.keys() - {"test-all"}:
+        for name in {name for name in targets if name.startswith("test-")} - {*self.suites, *self.groups, "test-all"}:
             yield f"the target {name} is missing from [suites], so no release would run it"
         for folder, paths in groupby(sorted(files, key=dirname), key=dirname):
             # the top folders hold single files that have nothing in common
