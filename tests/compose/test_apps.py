@@ -179,6 +179,8 @@ def test_it_comes_up_and_is_updated(lab: Lab, apps: Deployments, name: str) -> N
 def test_they_survive_the_loss_of_a_machine_and_are_removed(lab: Lab, apps: Deployments) -> None:
     for name in UPDATED:
         apps.ensure(name)
+    # a container that an update has replaced runs on for some seconds, and comes back nowhere
+    wait("the end of replaced containers", 60, lambda: not any(".old-" in one for one in apps.containers(*lab.hosts)))
     by_host = {host: apps.containers(host) for host in lab.hosts}
     # one that has many containers of both kinds
     lost = max(lab.hosts, key=lambda host: min(map(list(by_host[host].values()).count, (True, False))))
@@ -189,7 +191,7 @@ def test_they_survive_the_loss_of_a_machine_and_are_removed(lab: Lab, apps: Depl
     assert waiting
     assert moving
     lab.kill(lost)
-    wait("what has no data is elsewhere", 90, lambda: moving <= apps.containers(*others).keys())
+    wait(f"{sorted(moving)} elsewhere", 90, lambda: moving <= apps.containers(*others).keys())
     assert not waiting & apps.containers(*others).keys()
     whole = [name for name in UPDATED if not any(one.startswith(name) for one in waiting)]
     assert whole, "all of them have data on the machine that is lost"
