@@ -177,8 +177,11 @@ def test_the_scenario_with_a_container_driver(project: Project, engine: str) -> 
 def test_the_inventory_and_its_vault(project: Project, tmp_path: Path) -> None:
     (tmp_path / "password").write_text("example")
     vault = f"--vault-password-file={tmp_path / 'password'}"
-    said = project.run("ansible", "etcd", vault, "-m", "debug", "-a", "var=shop_password")
-    assert said.count("replace this password") == 3
+    # Ansible masks the value itself
+    said = project.run(
+        "ansible", "etcd", vault, "-m", "debug", "-a", "msg={{ 'replace this password' in shop_password }}"
+    )
+    assert said.count('"msg": true') == 3
 
 
 def test_actionlint_accepts_the_workflow() -> None:
