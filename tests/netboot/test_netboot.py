@@ -156,7 +156,8 @@ class Power:
             "virtio-rng-pci",
         ]
         kinds = ("-netdev", "-device", "-drive", "-device", "-device")
-        argv = ["qemu-system-x86_64", "-machine", "pc,accel=tcg,graphics=off", "-cpu", "max", "-smp", "2", "-m", "2048"]
+        # one plain processor: a second one spins, and newer features are slow to emulate
+        argv = ["qemu-system-x86_64", "-machine", "pc,accel=tcg,graphics=off", "-cpu", "qemu64", "-m", "2048"]
         if uefi:
             variables = server.lab.folder / f"{machine.name}.variables"
             shutil.copy(UEFI[1], variables)
@@ -189,13 +190,13 @@ class Power:
         self.process.wait()
 
 
-def watch(server: BootServer, power: Power, machine: Machine) -> None:
-    """From power-on to the list of machines."""
+def await_installation(power: Power) -> None:
+    """Wait until the installed system has its root file system, and print how long each step took."""
     marks = [
         ("the installer runs", lambda: "flotilla: writing" in power.console()),
         ("installed", lambda: "the server knows" in power.console()),
         ("boots from its disk", lambda: power.console().count("Linux version") == 2),
-        ("listed by fleetctl", lambda: machine.address in server.on("fleetctl list-machines --no-legend", check=False)),
+        ("runs its systemd", lambda: "Welcome to" in power.console().rpartition("Linux version")[2]),
     ]
     print()
     for what, is_so in marks:
@@ -207,7 +208,9 @@ def member(server: BootServer) -> Iterator[Power]:
     """The first machine, which is one of the cluster's."""
     power = Power(server, server.machines[0])
     try:
-        watch(server, power, server.machines[0])
+        await_installation(power)
+        seconds = power.seconds_until("listed", lambda: len(server.lab.machines()) == 2)
+        print(f"{seconds:6.1f} s after power-on: listed by fleet")
         yield power
     finally:
         power.off()
@@ -305,28 +308,11 @@ def test_the_first_machine_is_installed(server: BootServer, member: Power) -> No
     nobody_gets_the_documents_of_an_installed_machine(server, member)
 
 
-def test_a_disk_with_data_is_left_alone(server: BootServer) -> None:
-    machine = server.machines[1]
-    key, data = server.key(machine), DATA
-    server.on(f"rm -f /var/lib/flotilla/netboot/state/failed/{key}")
-    power = Power(server, machine, data)
-    try:
-        report = f"cat /var/lib/flotilla/netboot/state/failed/{key}"
-        power.seconds_until("refused", lambda: server.on(report, check=False) != "")
-        assert "/dev/vda is not empty and stays as it is" in server.on(report)
-        with power.disk.open("rb") as stream:
-            assert stream.read(512) == data
-            assert not stream.read(1 << 20).strip(b"\0")
-        said = words(server.play("netboot.yml"))
-        assert "failed, see /var/lib/flotilla/netboot/state/failed: nb-vm2" in said
-    finally:
-        power.off()
-
-
-def test_a_machine_with_uefi_becomes_a_member(server: BootServer) -> None:
+def test_a_machine_with_uefi_is_installed(server: BootServer) -> None:
+    """From there on the firmware has no part in it."""
     power = Power(server, server.machines[2], uefi=True)
     try:
-        watch(server, power, server.machines[2])
+        await_installation(power)
         assert power.console().count("flotilla: writing") == 1
     finally:
         power.off()
@@ -347,10 +333,20 @@ def another_server(server: BootServer, tmp_path: Path) -> Iterator[None]:
 
 
 @pytest.mark.parametrize("uefi", [False, True], ids=["bios", "uefi"])
-def test_beside_another_dhcp_server(server: BootServer, another_server: None, uefi: bool) -> None:
+@pytest.mark.usefixtures("another_server")
+def test_beside_another_dhcp_server_a_disk_with_data_is_left_alone(server: BootServer, uefi: bool) -> None:
+    machine = server.machines[1]
     server.play("netboot.yml", "-e", "netboot_dhcp=proxy")
-    power = Power(server, server.machines[1], DATA, uefi=uefi)
+    report = f"/var/lib/flotilla/netboot/state/failed/{server.key(machine)}"
+    server.on(f"rm -f {report}")
+    power = Power(server, machine, DATA, uefi=uefi)
     try:
-        power.seconds_until("the installer runs", lambda: "/dev/vda is not empty" in power.console())
+        power.seconds_until("refused", lambda: "/dev/vda is not empty" in power.console())
+        told = wait("the machine's report", 60, lambda: server.on(f"cat {report}"), 1)
     finally:
         power.off()
+    assert "/dev/vda is not empty and stays as it is" in told
+    with power.disk.open("rb") as stream:
+        assert stream.read(512) == DATA
+        assert not stream.read(1 << 20).strip(b"\0")
+    assert "failed, see /var/lib/flotilla/netboot/state/failed: nb-vm2" in words(server.play("netboot.yml"))
