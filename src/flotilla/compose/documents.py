@@ -8,24 +8,21 @@ from __future__ import annotations
 from typing import Any
 
 import yaml
-from yaml.composer import Composer
-from yaml.constructor import SafeConstructor
-from yaml.resolver import BaseResolver
 
 from .install import ComposeError
 
-# docker compose's parser is a port of libyaml, and takes more than either of these: libyaml refuses "[a, remote:]", and
-# PyYAML's own, which is all that a build without libyaml has, refuses tabs.
-_PARSERS = (getattr(yaml, "CBaseLoader", yaml.BaseLoader), yaml.BaseLoader)
 
+class _Loader(yaml.SafeLoader):
+    """Reads YAML as docker compose does. Ignores tags; anchors and merges keep their meaning.
 
-class _Loader(Composer, SafeConstructor, BaseResolver):
-    """Ignores tags; anchors and merges keep their meaning."""
+    libyaml is no choice: it refuses "[a, remote:]", cannot be adapted, and is not part of every PyYAML.
+    """
 
-    def __init__(self, parser: Any) -> None:
-        for base in (Composer, SafeConstructor, BaseResolver):
-            base.__init__(self)
-        self.check_event, self.peek_event, self.get_event = parser.check_event, parser.peek_event, parser.get_event
+    def peek(self, index: int = 0) -> str:
+        """Return a character as the scanner is to judge it. Values are copied from the text, so they keep theirs."""
+        found: str = super().peek(index)
+        # PyYAML takes no tab for white space, and inside brackets it ends a word at a question mark
+        return " " if found == "\t" else "_" if found == "?" and index else found
 
     def compose_document(self) -> yaml.Node | None:
         anchors = self.anchors
@@ -35,7 +32,8 @@ class _Loader(Composer, SafeConstructor, BaseResolver):
 
     def compose_node(self, parent: Any, index: Any) -> Any:
         if not self.check_event(yaml.AliasEvent):
-            self.anchors.pop(self.peek_event().anchor, None)  # YAML lets an anchor be defined again; PyYAML does not
+            # YAML lets an anchor be defined again; PyYAML does not
+            self.anchors.pop(self.peek_event().anchor, None)  # type: ignore[no-untyped-call]
         return super().compose_node(parent, index)
 
     def construct_untagged(self, node: Any) -> Any:
@@ -48,28 +46,14 @@ _Loader.yaml_constructors = {None: _Loader.construct_untagged}
 _Loader.yaml_implicit_resolvers = {"<": yaml.SafeLoader.yaml_implicit_resolvers["<"]}
 
 
-def _load(content: bytes | str) -> list[Any]:
-    """Return the documents as the first parser reads them that can. Raises the error of the one that got farthest."""
-    errors = []
-    for parser in _PARSERS:
-        try:
-            loader, documents = _Loader(parser(content)), []
-            while loader.check_node():
-                documents.append(loader.get_data())
-        except yaml.MarkedYAMLError as error:
-            errors.append(error)
-        else:
-            return documents
-    raise max(errors, key=lambda one: one.problem_mark.line if one.problem_mark else 0)
-
-
 def parse_documents(path: str, content: bytes | str) -> list[Any]:
     """Return the documents of a file's content; later ones override earlier ones. Raises ComposeError."""
     try:
-        return _load(content)
+        return list(yaml.load_all(content, _Loader))
     except yaml.MarkedYAMLError as error:
         line = f":{error.problem_mark.line + 1}" if error.problem_mark else ""
-        raise ComposeError(f"{path}{line}: {error.problem}: correct the file, and indent it with spaces") from None
+        hint = "correct the file, indent it with spaces, and quote values inside brackets"
+        raise ComposeError(f"{path}{line}: {error.problem}: {hint}") from None
     except yaml.YAMLError:
         raise ComposeError(f"{path}: not valid UTF-8 text: save it as UTF-8, without control characters") from None
     except RecursionError:

@@ -24,6 +24,8 @@ _UNUSED = "flotilla-unused-variable"
 
 #: What docker compose says, and what to do then.
 _HINTS = {
+    "cannot start any token": "indent it with spaces, and quote values that begin with a sign",
+    "found a tab character": "indent it with spaces",
     "invalid jsonType time.Time": "put the date in quotes",
     "can't set distinct values": "set either all limits or none under deploy.resources.limits",
     "depends on undefined service": "if that service has a profile, give it with --profile or COMPOSE_PROFILES",

@@ -13,6 +13,7 @@ from support.commands import ROOT
 from support.compose_files import Files
 
 from flotilla.client.secrets import make_placeholder
+from flotilla.compose.documents import parse_documents
 from flotilla.deploy.errors import RefusedError
 from flotilla.deploy.sources import Sources
 
@@ -29,6 +30,8 @@ SPELLINGS = {
     "anchor defined twice": f"x-a: &a other\nx-b: &a store\nname: *a\n{SERVICES}".encode(),
     "anchor of an earlier document": f"x-a: &a store\n{SERVICES}---\nname: *a\n".encode(),
     "colon before a bracket": f"x-a: [rclone, sync, /data, remote:]\n{PLAIN}".encode(),
+    "tab, and colon before a bracket": f"x-a: [sync, remote:]\t# nightly\n{PLAIN}".encode(),
+    "tab before a line's comment": f"# one\n\t# two\n{PLAIN}".encode(),
     "nothing included": f"include: null\n{PLAIN}".encode(),
     "unknown tag": f"x-a: [!!own 1, <<]\n{PLAIN}".encode(),
     "variable in include": b"name: store\ninclude: ['${PART:-part}.yaml']",
@@ -53,15 +56,31 @@ def test_the_name_finds_the_secrets_and_checks_see_what_is_written(files: Files,
 @pytest.mark.parametrize(
     ("text", "error"),
     [
-        (f"# one\n\t# two\n{PLAIN}", "compose.yaml:2: .* indent it with spaces"),
         (f"x-a: {'[' * 600}{']' * 600}\n{PLAIN}", "compose.yaml: its values are nested too deeply"),
         (f'x-a: "one\nname: other\nx-b: two"\n{SERVICES}', "name reads as other, and as shop in the whole files"),
     ],
-    ids=["tab", "depth", "name"],
+    ids=["depth", "name"],
 )
 def test_what_only_docker_compose_can_read_is_refused(files: Files, text: str, error: str) -> None:
     with pytest.raises(RefusedError, match=error):
         write(files, text.encode()).read_compose()
+
+
+@pytest.mark.parametrize("text", ["services:\n\tweb: {image: x}", "services:\n  web:\n\timage: x\n    user: a"])
+def test_a_file_that_is_indented_with_tabs_is_refused_with_the_fix(files: Files, text: str) -> None:
+    with pytest.raises(RefusedError, match=r"(compose\.yaml:|line |at L)\d.* indent it with spaces"):
+        write(files, text.encode()).read_compose()
+
+
+def test_values_keep_their_tabs_and_question_marks() -> None:
+    """docker compose 5 reads a question mark inside brackets, and version 2 refuses it by itself."""
+    text = "- a\tb\t# c\n- 'a\tb'\n- |\n  a\n  \tb\n- [http://a/?b=c,\td?]\n- ? a\n  : b"
+    assert parse_documents("c.yaml", text) == [["a\tb", "a\tb", "a\n\tb\n", ["http://a/?b=c", "d?"], {"a": "b"}]]
+
+
+def test_a_value_inside_brackets_that_cannot_be_read_is_refused_with_the_fix(files: Files) -> None:
+    with pytest.raises(RefusedError, match=r"compose\.yaml:1: .* found ':'.* quote values inside brackets"):
+        write(files, f"x-a: [--listen, :80]\n{PLAIN}".encode()).read_compose()
 
 
 def test_a_broken_file_does_not_name_the_application_after_its_folder(files: Files) -> None:
