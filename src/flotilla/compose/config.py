@@ -139,11 +139,15 @@ def read_config(selection: Selection, secrets: Collection[str] = ()) -> Config:
     if used := find_placeholders(json.dumps(model)) | needed.intersection(variables):
         ignored |= {name for name, value in selection.open()[1].variables(used, model["name"]).items() if value}
     values = compose.variables(needed, model["name"]) if needed else {}
+    try:
+        filled = compose.filled(commands, model["name"], source.env_files)
+    except ComposeError:  # docker compose has accepted the files, so warnings go by the commands as they are written
+        filled = {}
     return Config(
         model,
         compose.folder,
         values,
-        compose.filled(commands, model["name"], source.env_files),
+        filled,
         source,
         sorted({match[1] for text in said if (match := _UNSET.search(text))}),
         [text for text in said if _OBSOLETE not in text and not _UNSET.search(text)],

@@ -13,7 +13,7 @@ from .install import ComposeError
 
 
 class _Loader(yaml.SafeLoader):
-    """Reads YAML as docker compose does. Ignores tags; anchors and merges keep their meaning.
+    """Reads YAML as docker compose does. Ignores tags other than ``!reset``; anchors and merges keep their meaning.
 
     libyaml is no choice: it refuses "[a, remote:]", cannot be adapted, and is not part of every PyYAML.
     """
@@ -42,7 +42,8 @@ class _Loader(yaml.SafeLoader):
         return self.construct_sequence(node) if isinstance(node, yaml.SequenceNode) else node.value
 
 
-_Loader.yaml_constructors = {None: _Loader.construct_untagged}
+# docker compose does not look at what is reset; an empty text still overrides what earlier files have
+_Loader.yaml_constructors = {None: _Loader.construct_untagged, "!reset": lambda _loader, _node: ""}
 _Loader.yaml_implicit_resolvers = {"<": yaml.SafeLoader.yaml_implicit_resolvers["<"]}
 
 

@@ -92,17 +92,20 @@ class Compose:
         # podman's "compose" says in colour that it calls this one; no shell is there to set PWD
         self._environment = {**os.environ, "PODMAN_COMPOSE_WARNING_LOGS": "false", "PWD": self.folder, **variables}
 
-    def _config(self, words: t.Sequence[str], text: str = "") -> tuple[dict[str, t.Any], list[str]]:
+    def _config(
+        self, words: t.Sequence[str], text: str = "", unused: t.Iterable[str] = ()
+    ) -> tuple[dict[str, t.Any], list[str]]:
         """What ``config`` says, and its warnings.
 
         :param words: options that name the files
         :param text: of the file ``-``
+        :param unused: names of variables that get a stand-in for a value
         """
         process = subprocess.run(
             [*self._program, *words, "config", "--format=json", "--no-path-resolution"],
             input=text,
             cwd=self.folder,
-            env=self._environment,
+            env=self._environment | dict.fromkeys(unused, _UNUSED),
             capture_output=True,
             encoding="utf-8",
             check=False,  # its message becomes a ComposeError below
@@ -124,12 +127,8 @@ class Compose:
 
         :param written: all keys and values of the files, before variables are filled in
         """
-        uses: list[Use] = []
-        if _NESTED.search(written):
-            values = self.variables({use.name for use in list_uses(written, {})}, "unnamed")
-            uses = [use for use in list_uses(written, values) if not values.get(use.name)]
-        # docker compose 2 requires a variable with "?" even in a branch that it does not use
-        required = {use.name for use in uses if "?" in use.operator} - {use.name for use in uses if use.counts}
+        uses = self._list_empty_uses(written, self._env_files)
+        required = _find_needlessly_required(uses)
         self._environment |= dict.fromkeys(required, _UNUSED)
         model, warnings = self._read_files()
         self._restore_letter_volumes(model)
@@ -139,6 +138,13 @@ class Compose:
             use.name for use in uses if use.counts and not use.operator
         }
         return model, [text for text in warnings if not any(f'The "{name}" variable' in text for name in unneeded)]
+
+    def _list_empty_uses(self, written: str, env_files: t.Sequence[str]) -> list[Use]:
+        """Return the uses of variables without a value in a text; none unless it has variables inside others."""
+        if not _NESTED.search(written):
+            return []
+        values = self._environment_of(sorted({use.name for use in list_uses(written, {})}), "unnamed", env_files)
+        return [use for use in list_uses(written, values) if not values.get(use.name)]
 
     def _read_files(self) -> tuple[dict[str, t.Any], list[str]]:
         """Return what ``config`` says; that of a newer docker compose if this one does not know a key or a value."""
@@ -162,17 +168,15 @@ class Compose:
     def variables(self, names: t.Iterable[str], project: str) -> dict[str, str]:
         """Return the values of those of these variables that the environment or .env has. Raises ComposeError."""
         # docker compose 2.26 has no "config --environment"
-        values = self._environment_of(sorted(names), project, *(f"--env-file={path}" for path in self._env_files))
-        return {name: value for name, value in values.items() if value is not None}
+        return self._environment_of(sorted(names), project, self._env_files)
 
     def name_project(self, written: str) -> str:
         """Return the name of the project whose files have this ``name``, or "", whatever else they hold."""
-        text = json.dumps({**({"name": written} if written else {}), "services": {"a": {"image": "a"}}})
-        words = ["--file=-", f"--project-directory={self.folder}", *(f"--env-file={path}" for path in self._env_files)]
-        return str(self._config(words, text)[0]["name"])
+        content = {**({"name": written} if written else {}), "services": {"a": {"image": "a"}}}
+        return str(self._read_made_up(content, self._env_files)["name"])
 
     def filled(self, texts: t.Iterable[str], project: str, env_files: t.Iterable[str]) -> dict[str, str]:
-        """Map each of these texts that has variables to the text with their values filled in.
+        """Map each of these texts that has variables to the text with their values filled in. Raises ComposeError.
 
         :param env_files: with further variables, which count less than all others
         """
@@ -181,16 +185,30 @@ class Compose:
         usual = [path for path in [os.path.join(self.folder, ".env")] if more and os.path.isfile(path)]
         more += self._env_files or usual
         try:
-            values = self._environment_of(asked, project, *(f"--env-file={path}" for path in more)) if asked else {}
-        except ComposeError:  # a variable is missing, which docker compose reports when it reads the files
-            return {}
+            values = self._environment_of(asked, project, more) if asked else {}
+        except ComposeError as error:  # it names a place that no file has
+            said = re.sub(r"services\.a\.environment\.(T\d+)", lambda match: asked[match[1]], str(error))
+            raise ComposeError(said) from None
         return {text: values[key] for key, text in asked.items()}
 
-    def _environment_of(self, environment: t.Collection[str], project: str, *words: str) -> dict[str, t.Any]:
-        """What a service that is made up gets of its ``environment``."""
-        text = json.dumps({"services": {"a": {"image": "a", "environment": environment}}}, ensure_ascii=False)
-        words = ("--file=-", f"--project-directory={self.folder}", f"--project-name={project}", *words)
-        return dict(self._config(words, text)[0]["services"]["a"]["environment"])
+    def _environment_of(
+        self, environment: t.Collection[str], project: str, env_files: t.Sequence[str]
+    ) -> dict[str, str]:
+        """Return the values that a service that is made up gets of its ``environment``."""
+        content = {"services": {"a": {"image": "a", "environment": environment}}}
+        values = self._read_made_up(content, env_files, f"--project-name={project}")["services"]["a"].get("environment")
+        return {name: value for name, value in (values or {}).items() if value is not None}
+
+    def _read_made_up(self, content: t.Any, env_files: t.Sequence[str], *words: str) -> dict[str, t.Any]:
+        """Return the model of a file with this content in the project's folder."""
+        text = json.dumps(content, ensure_ascii=False)
+        words = ("--file=-", f"--project-directory={self.folder}", *words, *(f"--env-file={one}" for one in env_files))
+        return self._config(words, text, _find_needlessly_required(self._list_empty_uses(text, env_files)))[0]
+
+
+def _find_needlessly_required(uses: t.Sequence[Use]) -> set[str]:
+    """Return the variables with "?" that stand in unused branches only: docker compose 2 requires them all the same."""
+    return {use.name for use in uses if "?" in use.operator} - {use.name for use in uses if use.counts}
 
 
 def _single(value: t.Any) -> t.Any:

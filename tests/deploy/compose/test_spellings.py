@@ -124,3 +124,42 @@ def test_the_variables_of_an_included_file_name_only_what_it_brings_in(files: Fi
         (files.folder / path).write_text(text)
     config = Sources("", [str(files.folder)]).read_compose()
     assert config.source.commands("web") == {"command": SERVICE["command"]}
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "name: store\ninclude: ['${PART:-${Y:?y}}.yaml']",
+        "name: store\nservices: {web: {extends: {file: '${PART:-${Y:?y}}.yaml', service: '${WEB-${Y?y}}'}}}",
+        "name: store\ninclude: [{path: inner.yaml, env_file: inner.env}]",
+        f"name: ${{NAME:-${{Y:?y}}}}\n{SERVICES}",
+    ],
+    ids=["include", "extends", "below", "name"],
+)
+def test_paths_and_names_need_no_variable_of_an_unused_branch(files: Files, text: str) -> None:
+    (files.folder / ".env").write_text("PART=part\nWEB=web\nNAME=store")
+    (files.folder / "inner.env").write_text("SUFFIX=yaml")
+    (files.folder / "inner.yaml").write_text("include: ['${PART:-${Y:?y}}.${SUFFIX}']")
+    config = write(files, text.encode()).read_compose()
+    assert (config.name, config.source.commands("web")) == ("store", {"command": SERVICE["command"]})
+
+
+def test_a_path_that_lacks_a_variable_is_refused_with_that_variable(files: Files) -> None:
+    with pytest.raises(RefusedError, match=r"\$\{X:-\$\{Y:\?y\}\}: required variable Y is missing a value: y: set"):
+        write(files, b"include: ['${X:-${Y:?y}}']").read_compose()
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"{PLAIN}  old: !reset {{extends: {{file: gone.yaml, service: a}}}}",
+        f"{PLAIN}  old: {{image: x, extends: !reset {{file: gone.yaml, service: a}}}}",
+        f"{PLAIN}include: !reset [gone.yaml]",
+        f"{PLAIN}include: [!reset gone.yaml]",
+    ],
+    ids=["service", "extends", "include", "item"],
+)
+def test_what_is_reset_brings_in_no_file(files: Files, text: str) -> None:
+    assert write(files, text.encode()).read_compose().source.commands("web") == {"command": SERVICE["command"]}
+    with pytest.raises(RefusedError, match=r"gone\.yaml: no such file"):
+        write(files, text.replace("!reset", "!override").encode()).read_compose()
