@@ -444,7 +444,7 @@ def test_a_folder_with_what_is_added_for_this_place(files: Files) -> None:
 def test_a_file_that_is_no_yaml_is_named_with_its_line(files: Files) -> None:
     (files.folder / "compose.yaml").write_text("services:\n  a:\n    image: x\n    labels: {b: c\n  d: {image: x}\n")
     plan = files.plan("shop")
-    assert f"{files.folder}/compose.yaml:5: did not find expected ',' or '}}'" in plan.errors[0]
+    assert f"{files.folder}/compose.yaml:5: expected ',' or '}}', but got ':'" in plan.errors[0]
 
 
 def leaves(schema: dict[str, Any], root: dict[str, Any], path: str = "", seen: tuple[str, ...] = ()) -> Iterator[str]:
