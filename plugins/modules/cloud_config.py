@@ -29,6 +29,7 @@ options:
       - The description of a machine. Its keys are those of a CoreOS cloud-config, spelled with underscores, and
         C(links), C(directories), C(networks), C(filesystems), C(groups), C(downloads) and C(packages); the role
         C(cloud_config) has examples of all of them.
+      - The C(mac) of an interface may have colons, hyphens, dots or no separator.
       - C($private_ipv4) and similar stand for values of O(addresses); C(\\$private_ipv4) stands for itself.
     type: dict
   machines:

@@ -200,7 +200,11 @@ DIRECTORY = {
 ROUTE = {"to": Key(), "via": Key()}
 INTERFACE = {
     "name": Key(),
-    "mac": Key(pattern="[0-9a-fA-F]{2}(?::[0-9a-fA-F]{2}){5}", allowed="six pairs of hexadecimal digits with colons"),
+    # the controller, which has netaddr, brings other spellings to this one
+    "mac": Key(
+        pattern="[0-9a-fA-F]{2}(?::[0-9a-fA-F]{2}){5}",
+        allowed="six pairs of hexadecimal digits in quotes, such as '52:54:00:12:34:56' or '5254.0012.3456'",
+    ),
     "dhcp": Key("bool"),
     "addresses": Key("list"),
     "gateway": Key(),
