@@ -194,7 +194,7 @@ def plan_network(
     machines = [cluster.hosts[name] for name in names if name in cluster.hosts]
     if by_group and not _is_wanted(settings, host):
         return _without(host)
-    ranges = plan_ranges(host, machines, controller, first_boot)
+    ranges = plan_ranges(host, machines, cluster, controller, first_boot)
     if ranges.problems:
         return NetworkPlan(ranges.problems)
     return NetworkPlan(

@@ -14,16 +14,16 @@ import json
 import typing as t
 
 from ...module_utils._common import codec
-from ...module_utils._common.network import INTERFACES, NetworkSettings
+from ...module_utils._common.network import INTERFACES, SETTINGS_FILE, NetworkSettings
 from .._store import RANGES
-from . import addresses
-from .hosts import Controller, Host, address
+from . import addresses, host_keys
+from .hosts import Cluster, Controller, Host, address
 from .settings import Network
 
 if t.TYPE_CHECKING:
     from netaddr import IPNetwork
 
-#: What a new cluster gets if they are free. Version 5.0.0 knew no other defaults, and recorded none.
+#: What a new cluster gets if they are free.
 PREFERRED = {"container_range": "10.68.0.0/14", "service_range": "10.67.0.0/16"}
 #: Where to look next, in this order: first what docker and the default networks of clouds use last.
 _POOLS = ("10.64.0.0/10", "172.24.0.0/14", "172.20.0.0/14", "10.0.0.0/8", "172.16.0.0/12")
@@ -78,12 +78,29 @@ def _present(host: Host) -> tuple[str, ...]:
 
 
 def _read_note(controller: Controller, path: str) -> dict[str, str]:
-    """Return the ranges that the controller has recorded, or the preferred ones. Raises ValueError."""
+    """Return the ranges that the controller has recorded; {} if it has none. Raises ValueError."""
     if not (text := controller.text(path)):
-        return PREFERRED
+        return {}
     with contextlib.suppress(ValueError, LookupError, TypeError):
         return {name: str(json.loads(text)[name]) for name in PREFERRED}
     raise ValueError(f"{path} is damaged: run site.yml on all machines, which writes it again")
+
+
+def _check_note(given: t.Mapping[str, str], noted: t.Mapping[str, str], path: str) -> t.Iterator[str]:
+    """Yield why a machine might get other ranges than those of a cluster that the play does not see."""
+    if not noted and given.keys() != PREFERRED.keys():
+        yield (
+            f"{path} is missing, and this play inspects no machine that has the cluster's ranges: run site.yml on a"
+            " running machine, which writes the file, or set network_container_range and network_service_range as in"
+            f" {SETTINGS_FILE} there. If none runs yet, set them to free ranges, such as"
+            f" {' and '.join(PREFERRED.values())}"
+        )
+    for name, text in given.items():
+        if noted.get(name, text) != text:
+            yield (
+                f"network_{name} is {text}, but {path} has {noted[name]}: set it back, or remove the file if no machine"
+                " runs yet"
+            )
 
 
 def _list_uses(host: Host) -> t.Iterator[_Use]:
@@ -177,7 +194,17 @@ def _find_overlaps(ranges: t.Mapping[str, str], uses: t.Sequence[_Use]) -> t.Ite
                 yield f"network_{name} {wanted} overlaps {use.words}", use
 
 
-def plan_ranges(host: Host, machines: t.Sequence[Host], controller: Controller, first_boot: bool) -> Ranges:
+def _may_run_unseen(
+    host: Host, machines: t.Sequence[Host], cluster: Cluster, controller: Controller, first_boot: bool
+) -> bool:
+    """Return whether earlier plays may have set up a machine that this one does not inspect."""
+    set_up = host_keys.set_up(host, cluster, controller)
+    return any(one.name in set_up for one in machines if first_boot or not one.facts)
+
+
+def plan_ranges(
+    host: Host, machines: t.Sequence[Host], cluster: Cluster, controller: Controller, first_boot: bool
+) -> Ranges:
     """Decide the ranges for one machine. Raises ValueError for a damaged note.
 
     Free ones are chosen only if all machines were inspected and none has joined: any other machine may run a cluster.
@@ -189,10 +216,14 @@ def plan_ranges(host: Host, machines: t.Sequence[Host], controller: Controller, 
     joined = collections.Counter(filter(None, map(_present, {one.name: one for one in (*machines, host)}.values())))
     common = joined.most_common(1)[0][0] if joined else ()
     is_new = not common and not first_boot and all(one.facts for one in machines)
+    is_unseen = not common and not is_new and _may_run_unseen(host, machines, cluster, controller, first_boot)
     if is_new:
         ranges = _choose(given, machines)
     else:
         known = dict(zip(FIXED, common, strict=True)) if common else _read_note(controller, path)
+        if is_unseen and (doubt := next(_check_note(given, known, path), "")):
+            return Ranges(settings, [doubt])
+        known = known or PREFERRED
         ranges = {name: given.get(name, known[name]) for name in PREFERRED}
     if lacking := [f"network_{name}" for name, text in ranges.items() if not text]:
         advice = f"set {' and '.join(lacking)} to what nobody in your network uses; it may lie inside a wider route"
@@ -219,7 +250,6 @@ def plan_ranges(host: Host, machines: t.Sequence[Host], controller: Controller, 
         problems.append(f"the usual ranges are in use, and {path} cannot be written: set {chosen}")
     elif is_new and chosen:
         warnings.append(f"The usual ranges are in use, so the cluster gets {chosen}. {path} records that.")
-    # a play that sees no machine knows nothing that the controller does not
-    is_recorded = (is_new or common) and (ranges != PREFERRED or controller.exists(path))
-    notes = {path: json.dumps(ranges, indent=2, sort_keys=True) + "\n"} if is_recorded else {}
+    # The usual ranges are recorded too, or a lost record would pass for them. Those of an unseen cluster are hearsay.
+    notes = {} if is_unseen else {path: json.dumps(ranges, indent=2, sort_keys=True) + "\n"}
     return Ranges(settings, problems[:1], warnings, notes)

@@ -17,7 +17,10 @@ from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memo
 
 USUAL, OTHER = ("10.68.0.0/14", "10.67.0.0/16"), ("172.24.0.0/14", "172.20.0.0/16")
 GIVEN = {"network_container_range": USUAL[0], "network_service_range": USUAL[1]}
-NOTE = f"{host().values['pki_directory']}/network.json"
+FOLDER = host().values["pki_directory"]
+NOTE = f"{FOLDER}/network.json"
+#: What shows that machines were set up: on the controller that did it, and in a clone of its project.
+KEYS, CLONE = {f"{FOLDER}/keys.json": '{"core-02": ["a"]}'}, {f"{FOLDER}/etcd-client-ca.crt": "certificate"}
 
 
 class Disk(Memory):
@@ -52,9 +55,9 @@ def joined(both=USUAL):
     return {"paths": {"network_role": {"kind": "file", "text": json.dumps(own), "target": ""}}}
 
 
-def limited(seen):
+def limited(seen, **variables):
     """Return a cluster of which a play sees only one machine."""
-    hosts = three(seen)
+    hosts = three(seen, **variables)
     others = {name: Host(name, {"ansible_host": one.values["ansible_host"]}) for name, one in hosts.hosts.items()}
     return dataclasses.replace(hosts, hosts={**others, "core-01": hosts.hosts["core-01"]}, playing=["core-01"])
 
@@ -80,9 +83,10 @@ def test_a_new_cluster_gets_ranges_that_are_free_on_all_machines(seen, variables
     assert [ranges(planned(hosts, name)) for name in hosts.playing] == [wanted, wanted]
 
 
-def test_other_ranges_than_the_usual_are_told_and_recorded():
+def test_all_ranges_are_recorded_and_others_than_the_usual_are_told():
     usual, other = planned(three()), planned(three(routes("10.0.0.0/8")))
-    assert (usual.warnings, usual.notes) == ([], {})
+    assert (usual.warnings, tuple(json.loads(usual.notes[NOTE]).values())) == ([], USUAL)
+    assert planned(three(joined())).notes == usual.notes
     assert f"network_container_range: {OTHER[0]} and network_service_range: {OTHER[1]}" in other.warnings[0]
     assert planned(three(joined(OTHER))).notes == other.notes
     # a machine that joins alone, whether a play sees it or not
@@ -91,6 +95,45 @@ def test_other_ranges_than_the_usual_are_told_and_recorded():
     # the next cluster in the same folder
     again = planned(three(), disk=Disk(**other.notes))
     assert ranges(again) == ranges(planned(limited({}), disk=Disk(**again.notes))) == USUAL
+
+
+def blind(first_boot, files, **variables):
+    """Return the plan for a new machine by a play that sees no running one."""
+    hosts = three(**variables) if first_boot else limited({}, **variables)
+    return planned(hosts, disk=Disk(**files), first_boot=first_boot)
+
+
+@pytest.mark.parametrize("first_boot", [False, True], ids=["limit", "first boot"])
+class TestAPlayThatSeesNoRunningMachine:
+    @pytest.mark.parametrize("files", [KEYS, CLONE], ids=["same controller", "clone"])
+    @pytest.mark.parametrize("variables", [{}, {"network_service_range": OTHER[1]}])
+    def test_does_not_guess_without_the_record(self, first_boot, files, variables):
+        plan = blind(first_boot, files, **variables)
+        (problem,) = plan.problems
+        assert problem.startswith(f"{NOTE} is missing, and this play inspects no machine that has the cluster's ranges")
+        assert "run site.yml on a running machine" in problem
+        assert (plan.services, plan.notes) == ([], {})
+
+    def test_takes_both_variables_for_the_record(self, first_boot):
+        plan = blind(first_boot, CLONE, network_container_range=OTHER[0], network_service_range=OTHER[1])
+        assert (ranges(plan), plan.notes) == (OTHER, {})
+
+    @pytest.mark.parametrize("both", [USUAL, OTHER])
+    def test_takes_what_a_running_machine_has_recorded(self, first_boot, both):
+        assert ranges(blind(first_boot, {**CLONE, **planned(limited(joined(both))).notes})) == both
+
+    def test_refuses_variables_that_differ_from_the_record(self, first_boot):
+        notes = planned(three(joined(OTHER))).notes
+        (problem,) = blind(first_boot, {**CLONE, **notes}, **GIVEN).problems
+        assert problem.startswith(f"network_container_range is {USUAL[0]}, but {NOTE} has {OTHER[0]}: set it back")
+        assert ranges(blind(first_boot, notes, **GIVEN)) == USUAL  # no machine was set up
+
+    def test_records_the_ranges_of_a_cluster_that_it_begins(self, first_boot):
+        first = blind(first_boot, {})
+        assert ranges(first) == ranges(blind(first_boot, {**KEYS, **first.notes})) == USUAL
+
+    def test_needs_no_record_if_only_other_hosts_than_machines_were_set_up(self, first_boot):
+        assert ranges(blind(first_boot, {**CLONE, f"{FOLDER}/keys.json": '{"etcd-01": ["a"]}'})) == USUAL
 
 
 def test_ranges_that_cannot_be_recorded_have_to_be_given():
