@@ -118,8 +118,9 @@ def a_cluster_is_formed_and_the_token_is_a_secret(lab: Lab) -> None:
         assert lab.on(host, f"grep -rl {digits} {places} 2>/dev/null || true") == ""
         assert digits not in lab.on(host, "cat /proc/[0-9]*/cmdline | tr '\\0' ' '")
         assert lab.on(host, "ls /etc/flotilla").split() == ["etcdctl.env", "host-keys.json", "pki", "renewal.json"]
-    with pytest.raises(urllib.error.HTTPError, match="404"):
+    with pytest.raises(urllib.error.HTTPError, match="404") as refusal:
         urllib.request.urlopen(f"{token}/_config/size")
+    refusal.value.close()
 
 
 @pytest.mark.fresh
