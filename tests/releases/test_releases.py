@@ -21,7 +21,7 @@ from pathlib import Path
 import pytest
 import yaml
 from support import collection
-from support.commands import ROOT
+from support.commands import PLAIN_ANSIBLE, ROOT
 from support.lab import Lab, read_secret, unchanged
 
 CANARY = "kanarienvogel-271828"
@@ -59,6 +59,7 @@ class Run:
             "ansible_control_path_dir": f"{folder}/cp",
         }
         self.lab = Lab(folder, "releases", "rel-", 1, packages="installed", variables=variables)
+        self.lab.ansible_playbook = PLAIN_ANSIBLE
         self.folder = folder
         self.said = ""
         self.first_run = self.second_run = ""
@@ -71,7 +72,7 @@ class Run:
         """Run plays with the first release that meta/runtime.yml accepts, on Debian 12's Python."""
         oldest = yaml.safe_load((ROOT / "meta/runtime.yml").read_text())["requires_ansible"].removeprefix(">=")
         collection.create_debian_venv(self.folder / "venv", f"ansible-core=={oldest}")
-        self.lab.programs = self.folder / "venv/bin"
+        self.lab.ansible_playbook = (str(self.folder / "venv/bin/ansible-playbook"),)
 
     def encrypt_variables(self) -> list[str]:
         """Return options that give the secret variables again, each encrypted in its place."""
@@ -91,7 +92,8 @@ class Run:
         """Give the folder to the user, as its home. The home that the system has for it does not exist."""
         subprocess.run(["chown", "-R", f"{USER.pw_uid}:{USER.pw_gid}", str(self.folder)], check=True, timeout=120)
         home = (f"HOME={self.folder}", f"XDG_CACHE_HOME={self.folder}/.cache", "ANSIBLE_REMOTE_TMP=$HOME/.ansible/tmp")
-        self.lab.as_user = (*AS_USER, "env", f"USER={USER.pw_name}", f"LOGNAME={USER.pw_name}", *home)
+        as_user = (*AS_USER, "env", f"USER={USER.pw_name}", f"LOGNAME={USER.pw_name}", *home)
+        self.lab.ansible_playbook = (*as_user, *self.lab.ansible_playbook)
 
     def play(self, name: str | Path, *more: str, **options: object) -> str:
         said = self.lab.play(name, more=["-vvv", "--diff", *more], **{"tree": self.installed, **options})

@@ -10,6 +10,10 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = ROOT / "examples/services"
+PLAIN_ANSIBLE = (str(Path(sys.executable).with_name("ansible-playbook")),)
+WARM_ANSIBLE = (sys.executable, "-P", str(Path(__file__).with_name("warm_ansible.py")))
+#: The beginning of a command that runs a playbook. Benchmarks, which run without pytest, time what users have.
+ANSIBLE_PLAYBOOK = WARM_ANSIBLE if "PYTEST_VERSION" in os.environ else PLAIN_ANSIBLE
 
 
 def done(*argv: str, cwd: Path = ROOT, timeout: float, check: bool = True, **environment: str) -> tuple[str, str]:
@@ -31,6 +35,5 @@ def done(*argv: str, cwd: Path = ROOT, timeout: float, check: bool = True, **env
 
 def ansible_playbook(*arguments: str, check: bool = True) -> str:
     """The output of a playbook that needs no local hosts; for those that do, see ``Lab.play``."""
-    program = str(Path(sys.executable).with_name("ansible-playbook"))
     settings = {"ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"), "ANSIBLE_NOCOLOR": "1"}
-    return done(program, *arguments, timeout=300, check=check, **settings)[0]
+    return done(*ANSIBLE_PLAYBOOK, *arguments, timeout=300, check=check, **settings)[0]

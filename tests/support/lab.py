@@ -35,7 +35,7 @@ from flotilla.client.flags import Options
 from flotilla.client.session import Session
 from flotilla.common.unit.records import Machine
 from support import etcd_builds
-from support.commands import ROOT
+from support.commands import ANSIBLE_PLAYBOOK, ROOT
 from support.wait import wait
 
 OUTPUT = ROOT / "tests/output"
@@ -82,8 +82,7 @@ class Lab:
     :arg priority: whether the hosts get the processor before other suites do, for tests that race against a lease
     :ivar extra_vars: given to every playbook with ``-e``
     :ivar environment: added to the environment of ansible-playbook
-    :ivar programs: the folder of ansible-playbook
-    :ivar as_user: the beginning of a command that runs ansible-playbook as another user
+    :ivar ansible_playbook: the beginning of the command that runs a playbook
     """
 
     def __init__(
@@ -117,8 +116,7 @@ class Lab:
         self.inventory = folder / "hosts.yml"
         self.extra_vars: dict[str, Any] = {}
         self.environment: dict[str, str] = {}
-        self.programs = PROGRAMS
-        self.as_user: Sequence[str] = ()
+        self.ansible_playbook: Sequence[str] = ANSIBLE_PLAYBOOK
         self._machine_ids: dict[str, str] = {}
 
     @classmethod
@@ -289,14 +287,14 @@ class Lab:
         :arg tree: another copy of the collection
         :arg variables: given with ``-e``
         """
-        program = [*self.as_user, str(self.programs / "ansible-playbook"), "-i", str(inventory or self.inventory)]
+        program = [*self.ansible_playbook, "-i", str(inventory or self.inventory)]
         return [*program, *more, str(tree / "playbooks" / name), "-e", json.dumps({**self.extra_vars, **variables})]
 
     def run(
         self, name: str | Path, *, environment: Mapping[str, str] | None = None, **options: Any
     ) -> subprocess.CompletedProcess[str]:
         """Run a playbook, whether it fails or not. ``options`` are those of ``play_command``."""
-        path = f"{os.environ.get('PATH', os.defpath)}{os.pathsep}{self.programs}"
+        path = f"{os.environ.get('PATH', os.defpath)}{os.pathsep}{PROGRAMS}"
         # Molecule forces colours, whose codes would stand in the middle of a message that has several lines.
         plain = {"ANSIBLE_FORCE_COLOR": "false", "ANSIBLE_NOCOLOR": "1"}
         return subprocess.run(

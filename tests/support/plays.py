@@ -5,16 +5,15 @@
 
 import json
 import subprocess
-import sys
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import yaml
 
+from support.commands import ANSIBLE_PLAYBOOK, ROOT
 from support.warm_python import warm_python
 
-ROOT = Path(__file__).resolve().parents[2]
 Host = dict[str, Any]
 LOST = {"ansible_host": "127.0.0.1", "ansible_port": 1, "ansible_connection": "ssh"}
 LOCAL = {"ansible_connection": "local", "ansible_pipelining": True}
@@ -42,10 +41,9 @@ class Plays:
         endpoint = {"endpoint": f"unix://{self.socket}", "timeout": 60}
         defaults = {"group/flotilla.cluster.fleet": endpoint, "flotilla.cluster.fleet_machine": {"machine": "{{ id }}"}}
         (self.folder / "play.yml").write_text(json.dumps([{**play, "module_defaults": defaults}]))
-        program = str(Path(sys.executable).with_name("ansible-playbook"))
         done = subprocess.run(
             [
-                program,
+                *ANSIBLE_PLAYBOOK,
                 "-i",
                 str(self.folder / "hosts.json"),
                 str(self.folder / "play.yml"),

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from support import collection, docker_compose, restored
-from support.commands import ROOT, done
+from support.commands import PLAIN_ANSIBLE, ROOT, done
 from support.lab import PROGRAMS, Lab
 from support.on_one_host import script
 from support.project_folder import Project
@@ -44,6 +44,7 @@ def test_site_yml_of_a_later_version_restarts_no_container(tmp_path: Path) -> No
     for path in (later["tree"] / name for name in WITH_VERSION):
         path.write_text(path.read_text().replace(f'"{RELEASE}"', f'"{NEXT}"'))
     with Lab(tmp_path, "upgrade", "up-", packages="installed") as lab:
+        lab.ansible_playbook = PLAIN_ANSIBLE  # the other one knows the checkout's plugins only
         restored.choose_podman_for_the_third(lab)
         lab.play("site.yml", **earlier)
         shop = Project(lab, tmp_path / "shop")
