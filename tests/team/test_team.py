@@ -128,6 +128,7 @@ def test_the_first_run_says_where_the_secrets_are_and_git_has_them_encrypted(tea
     assert "Created new certificate authorities" in words(team.first_run)
     assert f"{team.repository}/.pki/flotilla." in "".join(team.first_run.split())
     tracked = [name for name in team.git("ls-files", ".pki").split() if not name.endswith((".crt", ".gitignore"))]
+    tracked.remove(".pki/flotilla/network.json")  # the cluster's ranges, which are no secret
     secrets = {"etcd-client-ca.key", "etcd-peer-ca.key", "root", "files", "fleet-api", "fleet-engine"}
     assert {Path(name).name for name in tracked} == secrets
     assert all(team.git("show", f"HEAD:{name}").startswith("$ANSIBLE_VAULT;") for name in tracked)
