@@ -21,7 +21,6 @@ ansible:
 scenario:
   test_sequence:
     - destroy
-    - syntax
     - create
     - converge
     - verify

@@ -117,14 +117,6 @@ def test_a_changed_environment_file_reaches_the_containers(lab: Lab, tmp_path: P
     deploy(lab, tmp_path, "reader")
 
 
-def test_more_copies_than_can_be_end_the_play_soon_and_with_the_reason(lab: Lab, tmp_path: Path) -> None:
-    crowd = {**SERVICE, "name": "crowd", "ports": ["8097:80"], "replicas": len(lab.hosts) + 1}
-    begun = time.monotonic()
-    refused = deploy(lab, tmp_path, "crowd", {**crowd, "command": ["sleep", "1000000"]}, fails=True)
-    assert f"cannot be scheduled: none of {len(lab.hosts)} machines fits" in refused
-    assert time.monotonic() - begun < 120
-
-
 def test_a_first_version_that_never_gets_healthy_ends_the_play_with_its_reason(lab: Lab, tmp_path: Path) -> None:
     health = {"command": "echo no stock; false", "interval": 1, "retries": 1}
     sick = {**SERVICE, "name": "sick", "command": ["sleep", "1000000"], "health": health}

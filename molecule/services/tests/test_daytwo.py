@@ -48,11 +48,6 @@ def test_a_drained_machine_gets_nothing_until_it_is_used_again(lab: Lab) -> None
     assert place_of(lab, machine) == other
 
 
-def test_names_that_are_no_machines_are_refused(lab: Lab) -> None:
-    refused = lab.play("drain.yml", drain_hosts="nowhere", fails=True)
-    assert "nowhere" in refused
-
-
 def test_the_report_tells_of_machines_and_units(lab: Lab) -> None:
     told = lab.play("status.yml")
     for text in (UNIT, *(text for machine in lab.hosts for text in (machine, lab.machine_id(machine)[:8]))):

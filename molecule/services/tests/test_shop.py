@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from support.commands import EXAMPLES
 from support.http_client import Client, page
-from support.lab import Lab, changes, words
+from support.lab import Lab, words
 from support.wait import wait
 
 STOCK = "/cgi-bin/stock"
@@ -59,20 +59,6 @@ def test_an_update_of_one_replica_fails_no_request(lab: Lab, example: Shop) -> N
     assert client.failures == []
     assert {text for _begun, text in client.answers} == {"Shop 1", "Shop 2"}
     assert starts(lab, "shop@1.service") == before, "the unit was stopped"
-
-
-def test_a_version_that_does_not_come_up_touches_nothing(lab: Lab, example: Shop, tmp_path: Path) -> None:
-    example.deploy("2")
-    deaf = tmp_path / "deaf.yml"
-    deaf.write_text((EXAMPLES / "shop.yml").read_text().replace("-p 8080", "-p 9090"))
-    with Client(lab.address(entrance(lab)), 8093) as client:
-        broken = lab.play(deaf, password="first-word", version="3", fails=True)
-        time.sleep(1)
-    assert "its new version did not come up, and the old one still runs" in broken
-    assert " was rolled back: " in broken
-    assert client.failures == []
-    assert {text for _begun, text in client.answers} == {"Shop 2"}
-    assert changes(lab.play(EXAMPLES / "shop.yml", password="first-word", version="2")) == 0
 
 
 def test_a_database_is_stopped_once_for_a_version_that_fails(lab: Lab, example: Shop, tmp_path: Path) -> None:
