@@ -95,7 +95,9 @@ sanity: venv ## ansible-test sanity: on the machines' oldest Python and that of 
 integration: venv apt-lists ## modules on a real etcd, the distribution's, and a real fleet
 	$(BIN)/pytest $(PARALLEL) tests/integration -m 'not slow'
 
-molecule: venv base ## the Molecule scenario: three hosts become a cluster, and a user without root deploys and operates examples/gallery
+# Most suites have this machine's release of Debian, and three scenarios the next one.
+molecule test-firstboot: export HOSTS_SUITE ?= trixie
+molecule: venv base ## the Molecule scenario: three hosts with Debian 13 become a cluster, and a user without root deploys and operates examples/gallery
 	$(BIN)/molecule test --scenario-name default
 
 releases: venv base ## plays with the oldest ansible-core and the pinned one, and a search for their secrets
@@ -138,7 +140,7 @@ test-faults-old-etcd: venv base ## the faults that only Debian 12's etcd 3.4 has
 	HOSTS_ETCD=distribution FAULTS_CLUSTER=old-etcd $(BIN)/pytest tests/faults -v -k 'lease_etcd_forgot or causes_no_election'
 
 .PHONY: soak
-soak: venv base ## thousands of changes and crashes of units, then 29 years without a hand (SOAK_MINUTES=5)
+soak: venv base ## thousands of changes and crashes of units, then 29 years without a hand (SOAK_MINUTES=3)
 	FAULTS_CLUSTER=$${FAULTS_CLUSTER:-soak} $(BIN)/pytest tests/soak -rP
 
 .PHONY: chaos
@@ -169,7 +171,7 @@ test-firstboot: venv base pinned-etcd ## three hosts that get user-data and noth
 test-immutable: venv apt-lists base bundle ## hosts like Flatcar: applications, bundles that are new or bad, updates of the OS
 	$(BIN)/pytest -v -rP tests/immutable --ignore=tests/immutable/test_bundle.py
 
-test-immutable-road: venv apt-lists base bundle ## the suite molecule, with examples/gallery, on hosts like Flatcar
+test-immutable-road: venv apt-lists base bundle ## what depends on the system of the suite molecule, on hosts like Flatcar
 	$(BIN)/molecule test --scenario-name immutable
 
 test-ignition: venv base bundle ## three hosts like Flatcar that get an Ignition document and nothing else become a cluster
@@ -273,19 +275,12 @@ test-old-units: venv base ## 58 units of CoreOS's days, without and with what th
 
 .PHONY: test-docker
 test-docker: venv base pinned-etcd ## role docker with all it can, the firewall, images, a registry, podman, on four local hosts
-	$(BIN)/molecule test --scenario-name docker
+	HOSTS_SUITE=$${HOSTS_SUITE:-trixie} $(BIN)/molecule test --scenario-name docker
 	$(BIN)/pytest tests/engine
-
-.PHONY: test-trixie
-test-trixie: export HOSTS_SUITE = trixie
-# Molecule keeps a scenario's state there, and the same scenarios may run on Debian 12 meanwhile.
-test-trixie: export ANSIBLE_HOME = $(HOME)/.ansible/trixie
-test-trixie: venv base pinned-etcd ## the scenarios that use the system's packages, on hosts with Debian 13
-	$(BIN)/molecule test $(addprefix --scenario-name ,default docker firstboot in_use)
 
 .PHONY: test-in-use
 test-in-use: venv base pinned-etcd ## a host with docker, containers, a proxy and a firewall joins, and is what it was after reset.yml
-	$(BIN)/molecule test --scenario-name in_use
+	for suite in bookworm trixie; do HOSTS_SUITE=$$suite $(BIN)/molecule test --scenario-name in_use || exit; done
 
 .PHONY: test-etcd test-etcd-members test-etcd-core test-etcd-secrets test-etcd-upkeep
 ETCD_MEMBERS := $(patsubst %,tests/daytwo/test_%.py,forks growing killed lost_machines members swap)

@@ -15,6 +15,9 @@ provisioner:
 ansible:
   playbooks:
     converge: ../../playbooks/site.yml
+verifier:
+  options:
+    m: not any_system # tests/immutable has updates, backups and moves with the bundle's programs
 scenario:
   test_sequence:
     - destroy

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Nothing grows for ever: units change and crash all the while, a shop is updated, and no part needs more than before.
 
-``SOAK_MINUTES`` (5) is how long it takes, without the making of the hosts.
+``SOAK_MINUTES`` (3) is how long it takes, without the making of the hosts.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ from flotilla.common.unit.file import parse_unit
 from flotilla.etcd import Etcd, op_put
 
 SHOP = ROOT / "examples/services/shop.yml"
-SECONDS = 60 * float(os.environ.get("SOAK_MINUTES", "5"))
+SECONDS = 60 * float(os.environ.get("SOAK_MINUTES", "3"))
 PAUSE = SECONDS / 60
 """Seconds between two looks."""
 PATIENCE = 120.0

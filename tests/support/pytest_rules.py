@@ -21,7 +21,8 @@ def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(50_000)  # most objects are modules and tests, which stay
     config.addinivalue_line("markers", "fresh(read_only): needs hosts that no test has changed (support/shared.py)")
     config.addinivalue_line("markers", "destructive: no test can use its hosts afterwards (support/shared.py)")
-    config.addinivalue_line("markers", "core: the main road of a suite on hosts, for make test-core")
+    config.addinivalue_line("markers", "core: the main road of a suite on hosts, for the gate")
+    config.addinivalue_line("markers", "any_system: the hosts' system has no part in it, or another test has that")
 
 
 @pytest.hookimpl(trylast=True)

@@ -127,6 +127,7 @@ def test_the_playbook_changes_nothing_after_the_command_and_no_password_can_be_r
     assert road.flotilla("exec", "web", "cat", "/run/secrets/db_password") == SECRETS["DB_PASSWORD"]
 
 
+@pytest.mark.any_system
 def test_an_update_and_its_rollback_fail_no_request(road: Road) -> None:
     old, before = road.version, find_image(road)
     with undo_edits(road):
@@ -140,6 +141,7 @@ def test_an_update_and_its_rollback_fail_no_request(road: Road) -> None:
     road.check()
 
 
+@pytest.mark.any_system
 def test_a_rollback_returns_to_the_image_whatever_its_tag_says_by_then(road: Road) -> None:
     """A second application, as the tag of a built image never moves."""
     file = road.user.home / "tagged.yaml"
@@ -155,6 +157,7 @@ def test_a_rollback_returns_to_the_image_whatever_its_tag_says_by_then(road: Roa
     road.user.run(*flotilla, "down")
 
 
+@pytest.mark.any_system
 def test_a_broken_version_is_rolled_back_shows_its_traceback_and_fails_no_request(road: Road) -> None:
     """It starts and listens, but answers every request with an error."""
     before, views = list_units(road), road.project / "app/gallery/views.py"
@@ -177,6 +180,7 @@ def test_the_nightly_job_runs(road: Road) -> None:
     road.run_nightly_job()
 
 
+@pytest.mark.any_system
 def test_deleted_rows_and_uploads_come_back_from_their_backups(road: Road) -> None:
     road.flotilla("backup")
     time.sleep(1)  # --time is in whole seconds; it keeps out a backup that is due after the deletion
@@ -187,6 +191,7 @@ def test_deleted_rows_and_uploads_come_back_from_their_backups(road: Road) -> No
     road.check()
 
 
+@pytest.mark.any_system
 def test_the_application_moves(road: Road) -> None:
     road.move()
 
