@@ -91,8 +91,19 @@ class FakeSystemd:
             raise SystemdError(f"Unit {name} not found.", "org.freedesktop.systemd1.NoSuchUnit")
         self.in_memory[name] = self.paths[name].read_text(encoding="utf-8")
 
+    def _list_guests(self, name: str) -> list[str]:
+        """Return the replicas in the namespaces of this one: it ``Wants`` them, and they are ``PartOf`` it."""
+        text = self.in_memory.get(name, "")
+        return [one for one in self.paths if "[X-Flotilla]" in text and f"\nWants={one}\n" in text]
+
     async def start(self, name: str) -> asyncio.Future[Ended]:
         self.calls["start"] += 1
+        future = self._start(name)
+        for guest in self._list_guests(name):
+            self._start(guest)
+        return future
+
+    def _start(self, name: str) -> asyncio.Future[Ended]:
         if name in self.broken:
             raise SystemdError(f"Unit {name} has a bad unit file setting.", "org.freedesktop.systemd1.BadUnitSetting")
         self._load(name)
@@ -100,7 +111,11 @@ class FakeSystemd:
         if name in self.active:
             future.set_result(Ended("done"))
             return future
+        if "\nConditionPathExists=!/\n" in self.in_memory[name]:
+            future.set_result(Ended("condition"))
+            return future
         self.starts[name] += 1
+        self.failed.discard(name)
         if name in self.ends:
             if self.ends[name].result == "waits":
                 self.waiting[name] = future
@@ -125,6 +140,8 @@ class FakeSystemd:
 
     async def stop(self, name: str) -> None:
         self.calls["stop"] += 1
+        for guest in (one for one in self._list_guests(name) if one in self.active):
+            await self.stop_by_hand(guest)
         self.exited.discard(name)
         if name in self.slow:
             self.on_state(name, ActiveState("", "deactivating", "stop"))

@@ -6,16 +6,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import time
 
 import pytest
 from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
 
+from flotilla.common.data_calls import InstallVolumes
 from flotilla.fleetd.agent.states import NotUpError
 
-SEED = "shop-seed@1.service"
+DB, SEED = "shop-db@1.service", "shop-seed@1.service"
 
 
 def write(shop: Shop, command="fill", **more):
@@ -39,11 +42,22 @@ def await_seed(shop, sub, letters="a", unit=SEED):
     wait(f"the seed {sub} on {letters}", SECONDS, lambda: read() == dict.fromkeys(letters, sub), pause=0.05)
 
 
-def deploy_and_end(shop, is_well=True):
+def restart(shop, machine):
+    """Do to the seed what a machine does for "flotilla start"."""
+    shop.cluster.run(machine.systemd.stop_by_hand(SEED))
+    shop.cluster.run(machine.systemd.start(SEED))
+    shop.cluster.run(machine.agent.publish_now(SEED))
+
+
+def deploy(shop, **more):
     shop.cluster.volumes["a"] = {"shop_data"}
-    write(shop)
+    write(shop, **more)
     shop.ok("up")
     wait("its volume", SECONDS, lambda: shop.cluster.run(shop.cluster.api.volumes.statuses())[0].volume.id, pause=0.05)
+
+
+def deploy_and_end(shop, is_well=True, **more):
+    deploy(shop, **more)
     shop.cluster.call(lambda: shop.cluster.machines[0].systemd.end(SEED, is_well))
     await_seed(shop, "exited" if is_well else "failed")
 
@@ -136,3 +150,144 @@ def test_a_restore_starts_what_was_refused_for_lack_of_its_data(shop: Shop, monk
     shop.cluster.call(lambda: agent.systemd_is_up(True))
     await_seed(shop, "failed")
     assert ("stays so" in shop.ok("restore", "--yes"), SEED in shop.cluster.running()) == (False, True)
+
+
+def await_record(shop, unit=SEED, letters="a"):
+    """Wait until just these machines are told that a unit has ended."""
+
+    def list_done():
+        return "".join(
+            sorted(key[0][0] for key, one in read_image(shop).assigns.items() if key[1] == unit and one.done)
+        )
+
+    wait("the record of its end", SECONDS, lambda: list_done() == letters, pause=0.05)
+
+
+def move(shop, machine, is_well):
+    """Move the volume. The command ends with 1 if a replica is down afterwards, as a failed seed still is."""
+    status, said = shop("volume", "move", "shop_data", machine)
+    assert (status, f"is on {machine}" in said) == (int(not is_well), True), said
+
+
+@pytest.mark.parametrize(("kind", "is_well"), [("network_mode", True), ("pid", False), ("ipc", True)])
+def test_it_does_not_start_with_the_service_whose_namespace_it_shares(shop: Shop, is_well, kind):
+    deploy_and_end(shop, is_well, **{kind: "service:db"})
+    shop.ok("backup")
+    shop.ok("restore", "--yes")
+    assert shop.starts(SEED) == 1
+    move(shop, "core-b", is_well)
+    shop.ok("backup")
+    await_seed(shop, "exited" if is_well else "failed", "b")
+    assert (shop.starts(DB), shop.starts(SEED)) == (5, 1)
+
+
+def test_a_person_starts_one_that_shares_a_namespace(shop: Shop):
+    deploy_and_end(shop, network_mode="service:db")
+    shop.ok("backup")
+    machine = shop.cluster.machines[0]
+    restart(shop, machine)
+    await_seed(shop, "running")
+    await_record(shop, letters="")
+    shop.ok("backup")
+    assert (shop.starts(SEED), SEED in shop.cluster.running()) == (3, True)
+    shop.cluster.call(lambda: machine.systemd.end(SEED))
+    await_seed(shop, "exited")
+    shop.ok("backup")
+    assert shop.starts(SEED) == 3
+    shop.ok("down")
+    wait("no file of it", SECONDS, lambda: not [*machine.directory.rglob(SEED)], pause=0.05)
+
+
+def test_it_stays_exited_when_a_release_replaces_the_owner_of_its_namespace(shop: Shop):
+    deploy_and_end(shop, network_mode="service:db")
+    await_record(shop)
+    file = shop.folder / "compose.yaml"
+    file.write_text(file.read_text().replace('"image": "db"', '"image": "db:2"', 1))
+    shop.ok("up")
+    await_seed(shop, "exited")
+    assert (shop.starts(DB), shop.starts(SEED)) == (2, 1)
+
+
+def test_one_that_fails_while_the_owner_of_its_namespace_restarts_has_not_ended(shop: Shop):
+    deploy(shop, pid="service:db")
+    systemd = shop.cluster.machines[0].systemd
+    shop.cluster.call(lambda: (systemd.end(DB, is_well=False), systemd.end(SEED, is_well=False)))
+    await_seed(shop, "failed")
+    time.sleep(5)  # for the engine to draw its conclusions
+    shop.cluster.run(systemd.start(DB))
+    await_seed(shop, "running")
+
+
+def test_it_stays_failed_through_a_move_and_the_loss_of_its_machine_until_it_is_started(shop: Shop):
+    deploy_and_end(shop, is_well=False)
+    shop.ok("backup")
+    move(shop, "core-b", is_well=False)
+    await_seed(shop, "failed", "b")
+    shop.cluster.run(shop.cluster.machines[1].die())
+    wait("the loss", SECONDS, lambda: "machine away" in shop.ok("volume", "ls"), pause=0.1)
+    assert "seed has ended, and stays so" in shop.ok("restore", "--yes", "--machine=core-c")
+    await_seed(shop, "failed", "c")
+    assert shop.starts(SEED) == 1
+    restart(shop, shop.cluster.machines[2])
+    await_record(shop, letters="")
+    shop.ok("volume", "move", "shop_data", "core-a")
+    await_seed(shop, "running")
+
+
+def test_one_that_a_stop_has_to_kill_has_not_ended(shop: Shop, monkeypatch):
+    deploy(shop)
+    systemd = shop.cluster.machines[0].systemd
+    stop = systemd.stop
+
+    async def kill(name):
+        if name == SEED and name in systemd.active:
+            systemd.end(SEED, is_well=False)
+            await asyncio.sleep(5)  # so that its state is written
+        await stop(name)
+
+    monkeypatch.setattr(systemd, "stop", kill)
+    agent = shop.cluster.machines[0].agent
+    shop.cluster.run(agent.drain(SECONDS))  # a reboot
+    agent.draining = agent.stops.shuts_down = False
+    shop.cluster.call(lambda: agent.systemd_is_up(True))
+    await_seed(shop, "running")
+    shop.ok("backup")
+    await_seed(shop, "running")
+    shop.ok("volume", "move", "shop_data", "core-b")
+    await_seed(shop, "running", "b")
+
+
+def end_global_seed(shop, is_well):
+    """Deploy a global seed, end it on the first machine, and return its unit's name."""
+    deploy(shop, volumes=[], deploy={"mode": "global"})
+    (unit,) = (name for name in shop.cluster.running() if "seed" in name)
+    shop.cluster.call(lambda: shop.cluster.machines[0].systemd.end(unit, is_well))
+    await_record(shop, unit)
+    return unit
+
+
+@pytest.mark.parametrize("is_well", [True, False], ids=["exited", "failed"])
+def test_a_global_service_is_started_again_only_where_it_was_running(shop: Shop, is_well):
+    unit = end_global_seed(shop, is_well)
+    shop.ok("backup")
+    # a backup does not wait for a service that was not up before
+    wait("its start", SECONDS, lambda: all(unit in one.systemd.active for one in shop.cluster.machines[1:]), pause=0.05)
+    said = shop.ok("restore", "--yes")
+    assert [one.systemd.starts[unit] for one in shop.cluster.machines] == [1, 3, 3]
+    assert "seed has ended, and stays so" in said
+    assert read_image(shop).states["a" * 32, unit].sub == ("exited" if is_well else "failed")
+    shop.ok("stop")
+    shop.ok("start")
+    assert [one.systemd.starts[unit] for one in shop.cluster.machines] == [2, 4, 4]
+
+
+def test_a_global_service_stays_exited_through_a_restore_that_has_to_be_repeated(shop: Shop):
+    unit = end_global_seed(shop, is_well=True)
+    shop.ok("backup")
+    shop.cluster.failures["a", InstallVolumes.name, True] = "no room"
+    assert "restore again" in shop.refused("restore", "--yes")
+    shop.cluster.failures.clear()
+    shop.cluster.call(lambda: [one.engine._changed.set() for one in shop.cluster.machines])
+    time.sleep(5)  # for the engine to plan without an operation
+    shop.ok("restore", "--yes")
+    assert [one.systemd.starts[unit] for one in shop.cluster.machines] == [1, 3, 3]

@@ -36,11 +36,12 @@ from .assignments import Assignments
 from .failures import Failures
 from .fencing import Fence
 from .files import UnitFiles
+from .holds import Holds
 from .installer import Installer
 from .local import GivenUp, Local, LocalUnits, Step, Way, choose_way, make_local, next_step
 from .quadlets import Quadlets
 from .relocation import Relocation
-from .starts import awaits, why_not_started
+from .starts import awaits, waits_for_pod, why_no_pod, why_not_started
 from .states import AT_REST, NotUpError, Overtaken, Publisher, UnitStates
 from .stops import Stops
 from .volumes import VolumeGuard
@@ -89,6 +90,7 @@ class Agent:
         self.fence = Fence(state_files, self.publisher, self._on_fence)
         self.stops = Stops(self.local, self.states, self.publisher, self.fence, grace, self.wanted, self._kick)
         self.installer = Installer(systemd)
+        self.holds = Holds(self.installer, units_directory, self._kick)
         self.volumes = VolumeGuard(self.assignments, client, keys, machine_id, units_directory.parent / "volumes")
         self.quadlets = quadlets or Quadlets(units_directory.parent / "services")
         store = FileStore(client, keys, cipher or Cipher())
@@ -110,7 +112,7 @@ class Agent:
         return [self.assignments.run(), self.publisher.run(), self.fence.run(), self.files.run(), self.stops.cuts.run()]
 
     def _on_new_state(self, name: str) -> None:
-        if (local := self.local.get(name)) and local.has_exited and not self.states.is_at_rest(name):
+        if (local := self.local.get(name)) and local.has_ended and not self.states.is_at_rest(name):
             self.local.keep(name, replace(local, done=False))  # somebody has started it
         self.publisher.changed(name)
         self.stops.wake()
@@ -241,9 +243,10 @@ class Agent:
 
     async def _converge(self, name: str) -> None:
         while name not in self.assignments.unusable:
-            want, have = self.wanted(name), self.local.get(name)
-            if want is None and not self.assignments.known and not self.draining:
+            if self.wanted(name) is None and not self.assignments.known and not self.draining:
                 return
+            await self.holds.follow(name, self.wanted(name), self.local.get(name))
+            want, have = self.wanted(name), self.local.get(name)
             have = self._check_given_up(name, want, have)
             way = choose_way(want, have, self.units_directory, self.states.get(name, AT_REST))
             step = next_step(want, have, way)
@@ -284,8 +287,9 @@ class Agent:
 
     def _has_to_wait(self, step: Step, want: Assignment | None, have: Local | None) -> bool:
         """Whether somebody comes back to the unit later."""
-        if step is Step.START and want is not None and self._waits_for_pod(want):
-            self._tell_of_pod(want)
+        if step is Step.START and want is not None and waits_for_pod(want, self.local, self.assignments.wanted):
+            if why := why_no_pod(want, self.assignments.wanted, self.errors):
+                raise NotUpError(why)
             return True
         if step is Step.START and want is not None:
             # a Quadlet is told by systemd what it lacks; a timer would only be refused
@@ -298,20 +302,6 @@ class Agent:
                 return True
         # Not registered, perhaps because another machine has this id: on_lease comes back to it.
         return step is Step.INSTALL and have is None and self.publisher.lease is None
-
-    def _waits_for_pod(self, want: Assignment | None) -> bool:
-        """Whether the pod of a container has yet to be started: systemd would bring up the one of before."""
-        pod = pod_of(want.name, want.options) if want else ""
-        have, wanted = self.local.get(pod), self.assignments.wanted.get(pod)
-        return wanted is not None and not (have and have.is_copy_of(wanted) and have.job == LAUNCHED)
-
-    def _tell_of_pod(self, want: Assignment) -> None:
-        """Say what keeps the pod from being started, if it is not only late."""
-        pod = pod_of(want.name, want.options)
-        if self.assignments.wanted[pod].desired == LOADED:
-            raise NotUpError(f"its pod is stopped: fleetctl start {pod}")
-        if pod in self.errors:
-            raise NotUpError(f"its pod {pod} does not start: {self.errors[pod]}")
 
     async def _install(self, want: Assignment, have: Local | None) -> None:
         service = next(iter(await self.quadlets.make(want)), want.name)
@@ -334,7 +324,7 @@ class Agent:
         self.relocation.write(want.name, want.options)
         write_atomic(path, text)
         enable = any(option.section == "Install" for option in want.options)
-        changed = self.quadlets.write(await self.quadlets.make(want)) or {path: True}
+        changed = self.quadlets.write(await self.quadlets.make(want)) or {self.holds.provide_file(want): True}
         own, *parts = changed
         stale = [part for part in parts if changed[part] and await self.systemd.is_loaded(part.name)]
         install = self.installer.install
@@ -361,12 +351,13 @@ class Agent:
             raise NotUpError(f"its new version did not come up, and the old one still runs{why}")
         self.files.release(want.name, serialize(want.options))
         new = make_local(want, await self.quadlets.make(want))
-        self._set_local(want.name, replace(new, job=have.job, done=self.local[want.name].done, reloads=have.reloads))
+        now = self.local[want.name]
+        self._set_local(want.name, replace(new, job=have.job, done=now.done, failed=now.failed, reloads=have.reloads))
 
     async def _start(self, want: Assignment, have: Local) -> None:
         name = want.name
         reloads = requirements(name, want.options).update_by == "reload"
-        started = replace(have, job=LAUNCHED, stopped=False, done=want.done, revision=want.revision, reloads=reloads)
+        started = replace(have.with_end_of(want), job=LAUNCHED, stopped=False, revision=want.revision, reloads=reloads)
         if want.done:
             self._set_local(name, started)
             return
@@ -523,15 +514,18 @@ class Agent:
         name = self.local.unit_of(name)
         if ended.result == "canceled":  # as a shutdown does with a start by a timer
             self.stops.note_cut(name)
-        local = self.local.get(name)
+        local, want = self.local.get(name), self.assignments.wanted.get(name)
         if local is None or local.job != LAUNCHED or local.once or local.done or self.draining:
+            return
+        if want and want.done and local.is_copy_of(want) and self.states.is_at_rest(name):
+            self._set_local(name, local.with_end_of(want))  # it had ended, and was stopped with its namespaces' owner
             return
         worker = self._workers.get(name)
         if name not in self.states or not self.states.is_at_rest(name) or (worker is not None and not worker.done()):
             return
         if ended.result in ("assert", "dependency"):
             self._not_started(name, ended)
-        elif self._waits_for_pod(self.assignments.wanted.get(name)):
+        elif waits_for_pod(want, self.local, self.assignments.wanted):
             self._set_local(name, replace(local, job=LOADED))  # it was stopped with its pod, and is started with it
         elif ended.result == "done":
             delay = self._start_later(name)
@@ -570,8 +564,9 @@ class Agent:
             self._kick(name)
 
     async def publish_now(self, name: str) -> None:
-        """Return once etcd has the state that systemd gives a unit now. Raises EtcdError and SystemdError."""
+        """Complete a person's restart of a unit, and have etcd know its state. Raises EtcdError and SystemdError."""
         if name in self.local:
+            await self.holds.start_anyway(name)
             await self.states.ask(name)
             await self.publisher.flush(name)
 
@@ -588,7 +583,7 @@ class Agent:
             if name in self._blocked:
                 # as upstream says of all that it has tried to start, and its clients wait for
                 state = replace(state, job=LAUNCHED)
-            elif name in self._starts and self.states.is_at_rest(name):
+            elif (name in self._starts and self.states.is_at_rest(name)) or self.stops.has_failed_by_stop(name):
                 state = replace(state, job=LOADED)
         elif want is not None and name in self.errors:
             state = UnitState(name, self.machine_id, want.hash, "error", "failed", "failed", INACTIVE)

@@ -9,7 +9,7 @@ import enum
 import logging
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -19,6 +19,7 @@ from ...common.unit.name import UnitNameError, is_part, is_quadlet, is_template,
 from ...common.unit.option import UnitOption
 from ...common.unit.quadlet import implied_by, own_options, service_of, triggered
 from ..cluster.model import LAUNCHED, LOADED, Assignment, JobState, Unit, digest_of
+from ..engine.exits import read_end
 from ..host.systemd import ActiveState
 from ..runtime.state_files import StateFiles
 
@@ -123,17 +124,23 @@ class Local:
     """The service of that application which it belongs to."""
     needs: str = ""
     """The services that it depends on, with spaces between them."""
+    failed: bool = False
+    """It is ``done`` as a replica that has failed, and not as one that has exited with 0."""
 
     @property
-    def has_exited(self) -> bool:
-        """Whether it is a replica that was not started here, as it had exited with 0 before."""
+    def has_ended(self) -> bool:
+        """Whether it is a replica that had ended before, of which systemd knows nothing."""
         return self.done and not self.once
+
+    def with_end_of(self, want: Assignment) -> Local:
+        """Return it with what an assignment says of the unit's end."""
+        return replace(self, done=want.done, failed=read_end(want) == "failed")
 
     def is_copy_of(self, want: Assignment | None) -> bool:
         return want is not None and want.digest == self.digest
 
 
-_FLAGS = ("stopped", "fenced", "once", "done", "pending", "reloads", "is_job")
+_FLAGS = ("stopped", "fenced", "once", "done", "pending", "reloads", "is_job", "failed")
 
 
 def make_local(want: Assignment, services: Iterable[str]) -> Local:

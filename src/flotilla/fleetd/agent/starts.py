@@ -6,13 +6,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 
 from ...common.unit.name import is_quadlet
 from ...common.unit.option import UnitOption
-from ...common.unit.quadlet import service_of, triggered
-from ..cluster.model import Assignment, Unit
+from ...common.unit.quadlet import pod_of, service_of, triggered
+from ..cluster.model import LAUNCHED, LOADED, Assignment, Unit
 from ..host.systemd import Ended
+from .local import Local
 
 
 def why_not_started(name: str, ended: Ended, options: Collection[UnitOption]) -> str:
@@ -26,6 +27,21 @@ def why_not_started(name: str, ended: Ended, options: Collection[UnitOption]) ->
         lines = [f"{o.name}={o.value}" for o in options if o.section == "Unit" and o.name.startswith("Assert")]
         return f"an assertion failed: {', '.join(lines)}"
     return f"systemd gave up its start ({ended.result})"
+
+
+def waits_for_pod(want: Assignment | None, local: Mapping[str, Local], assigned: Mapping[str, Assignment]) -> bool:
+    """Whether the pod of a container has yet to be started: systemd would bring up the one of before."""
+    pod = pod_of(want.name, want.options) if want else ""
+    have, wanted = local.get(pod), assigned.get(pod)
+    return wanted is not None and not (have and have.is_copy_of(wanted) and have.job == LAUNCHED)
+
+
+def why_no_pod(want: Assignment, assigned: Mapping[str, Assignment], errors: Mapping[str, str]) -> str:
+    """Return what keeps the pod of a container from being started; "" if it is only late."""
+    pod = pod_of(want.name, want.options)
+    if assigned[pod].desired == LOADED:
+        return f"its pod is stopped: fleetctl start {pod}"
+    return f"its pod {pod} does not start: {errors[pod]}" if pod in errors else ""
 
 
 def awaits(want: Assignment, coming: Iterable[Assignment]) -> bool:

@@ -35,6 +35,7 @@ BUSY = ("activating", "reloading")
 UNUSABLE = ("bad-setting", "error", "masked")  # load states of units that systemd does not start
 AT_REST = ActiveState("loaded", "inactive", "dead")
 EXITED = ActiveState("loaded", "active", "exited")
+FAILED = ActiveState("loaded", "failed", "failed")
 
 
 class NotUpError(SystemdError):
@@ -79,8 +80,8 @@ class UnitStates(dict[str, ActiveState]):
         local, seen, error = self._local[name], self.get(name, AT_REST), self.reasons.get(name, "")
         if seen.load in UNUSABLE and self.is_at_rest(name):
             error = f"systemd cannot use its file ({seen.load})"
-        elif local.has_exited and self.is_inactive(name):
-            seen = EXITED  # as on the machine where it has run
+        elif local.has_ended and self.is_inactive(name):
+            seen = FAILED if local.failed else EXITED  # as on the machine where it has run
         revision = want.revision if want and local.is_copy_of(want) else local.revision
         return UnitState(
             *(name, machine, local.hash, seen.load, seen.active, seen.sub),

@@ -18,6 +18,7 @@ from ...common.unit.quadlet import triggered
 from ..cluster.model import LAUNCHED, LOADED, Assignment
 from .cut_runs import CutRuns
 from .fencing import Fence, stop_in_time
+from .holds import find_owner
 from .local import LocalUnits
 from .states import AT_REST, Publisher, UnitStates
 
@@ -64,6 +65,7 @@ class Stops:
         self._ended: dict[str, float] = {}
         """When migrations have ended (monotonic)."""
         self._fencing: dict[str, asyncio.Task[None]] = {}
+        self._stopping: set[str] = set()
         self._changed = asyncio.Event()
 
     def wake(self) -> None:
@@ -177,8 +179,24 @@ class Stops:
             await asyncio.shield(self._begin_fencing(name))
         else:
             self.note_cut(name)
-            await self._states.systemd.stop(self._local.service_of(name))
+            self._stopping.add(name)
+            try:
+                await self._states.systemd.stop(self._local.service_of(name))
+            finally:
+                self._stopping.discard(name)
         self._ended.pop(name, None)
+
+    def has_failed_by_stop(self, name: str) -> bool:
+        """Whether a replica has failed as it is being stopped, by fleetd or with the owner of its namespaces.
+
+        That is no end by itself, so the engine must not keep it from starting again.
+        """
+        local, want = self._local[name], self._publisher.assignments.wanted.get(name)
+        if self._states.get(name, AT_REST).active != "failed" or not local.application or local.once:
+            return False
+        owner = find_owner(want) if want and not want.done else ""
+        is_owner_down = bool(owner) and self._states.get(owner, AT_REST).active != "active"
+        return name in self._stopping or name in self._fencing or is_owner_down
 
     async def stop_job_of(self, name: str) -> None:
         """End the run of a scheduled job if this is its timer, and a user has stopped that. Raises SystemdError."""

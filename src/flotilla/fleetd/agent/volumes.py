@@ -68,7 +68,7 @@ class VolumeGuard:
     async def _check(self, want: Assignment) -> None:
         needs = requirements(want.name, want.options)
         names = (*needs.data, *data_of(want.name, want.options), *Unit(want.name, want.options).data_if_written)
-        is_over = want.done and runs_once(want.options)  # a replica that has exited can be started at any time
+        is_over = want.done and runs_once(want.options)  # a replica that has ended can be started at any time
         if not names or needs.may_leave_data or needs.is_global or is_over:
             self.forget(want.name)
             return

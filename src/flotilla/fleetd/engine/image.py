@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from ... import etcd as e
-from ...common.protection import Protection
+from ...common.protection import RESTORE, Protection
 from ...common.releases import Application
 from ...common.volumes import StoredSnapshot, Volume
 from ..cluster.jobs import JobRecord
@@ -185,7 +185,13 @@ class Image:
             places=self.places.get("", {}),
             volumes=self.volumes,
             releasing=frozenset(name for name, one in self.applications.items() if one.active),
+            paused=self._list_paused(),
         )
+
+    def _list_paused(self) -> frozenset[str]:
+        """Return the units that operations have stopped. Those of a broken restore wait for the next one."""
+        operations = (one for own in self.protections.values() for one in (own.operation, own.ended.get(RESTORE)))
+        return frozenset(name for one in operations if one for name in one.stopped)
 
 
 def _decode(kind: str, machine: str, name: str, kv: e.KV) -> object:

@@ -17,7 +17,7 @@ from ...common.unit.claim import collision
 from ...common.unit.file import Requirements, requirements
 from ...common.unit.glob import glob_match
 from ..cluster.model import INACTIVE, Assignment, Target, Unit
-from .exits import has_exited
+from .exits import End, find_end, format_end, is_replica, with_end
 from .host import group_of, images_of
 from .placement import Placement
 from .readiness import coming_up, is_up
@@ -102,8 +102,10 @@ class Planner(Placement):
         copies = []
         for machine_id in sorted(wanted):
             old = self.snap.assigns.get((machine_id, unit.name))
-            done = self._is_done_on(machine_id, unit) if unit.is_global else self._is_over(unit)
+            done = self._is_done_on(machine_id, unit) if unit.is_global else unit.name in self.done
             copy = Assignment(unit.name, unit.options, unit.desired, done, unit.revision)
+            if end := (find_end(self.snap, unit, [machine_id]) if unit.is_global else self._find_end(unit)):
+                copy = with_end(copy, end)
             if old == copy or (unit.name in self.snap.waiting and machine_id not in self.hosts):
                 # What a lost machine was told last says whether it stops the unit by itself.
                 continue
@@ -117,20 +119,16 @@ class Planner(Placement):
             copies.append((machine_id, copy))
         return tuple(copies)
 
-    def _has_exited(self, unit: Unit) -> bool:
-        """Whether a replica that is not global has exited with 0, on any machine."""
-        states = (self.snap.states[machine_id, unit.name] for machine_id in self.running.get(unit.name, ()))
-        return not unit.is_global and has_exited(unit, states, self.snap.targets.get(unit.name, Target()).exited)
-
-    def _is_over(self, unit: Unit) -> bool:
-        return unit.name in self.done or self._has_exited(unit)
+    def _find_end(self, unit: Unit) -> End:
+        """Return how a replica that is not global has ended, on any machine."""
+        return "" if unit.is_global else find_end(self.snap, unit, self.running.get(unit.name, ()))
 
     def _is_done_on(self, machine_id: str, unit: Unit) -> bool:
         """Whether a global unit has run to completion there: its state ends with the machine, its assignment stays."""
+        if is_replica(unit):
+            return bool(find_end(self.snap, unit, [machine_id]))
         key = (machine_id, unit.name)
         state, old = self.snap.states.get(key), self.snap.assigns.get(key)
-        if unit.claims.container and not unit.is_job:
-            return has_exited(unit, [state] if state else [], old.hash if old and old.done else "")
         return unit.revision in {state.done if state else 0, old.revision if old and old.done else 0} - {0}
 
     def _is_in_the_way(self, unit: Unit, machine_id: str) -> bool:
@@ -222,7 +220,7 @@ class Planner(Placement):
         else:
             new = Target("", reason, done, self._leaves(name))
         new = replace(new, failed=failed) if (failed := self.failed_on(unit)).machines else new
-        new = replace(new, exited=unit.hash) if self._has_exited(unit) else new
+        new = replace(new, exited=format_end(unit, end)) if (end := self._find_end(unit)) else new
         if name in self.incomplete:  # its machine keeps the content that it has
             new = replace(new, data=data)
         elif unit.needs.sticky or unit.needs.returns or unit.needs.data:

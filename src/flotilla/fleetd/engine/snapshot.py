@@ -22,6 +22,7 @@ class Snapshot:
     set while most machines are lost: so many units a machine may hold when it takes over those of a lost one; 0: any.
     ``places`` are names and addresses of machines, also of some that are gone.
     ``volumes`` are by (machine, name). ``releasing`` are the applications whose release is under way.
+    ``paused`` are the units that a backup or restore has stopped, and is to start again.
     """
 
     units: Mapping[str, Unit]
@@ -36,6 +37,7 @@ class Snapshot:
     places: Mapping[str, str] = field(default_factory=dict)
     volumes: Mapping[tuple[str, str], Volume] = field(default_factory=dict)
     releasing: frozenset[str] = frozenset()
+    paused: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)

@@ -29,7 +29,7 @@ from ..volumes.store import VolumeStore, write_records
 from ..volumes.users import RefusedError, Users
 from .requests import put_protection
 from .restore_plan import list_commit, note_restore
-from .run import Run, list_ended, list_running
+from .run import Run, list_ended_copies, list_running
 
 #: Of the exchange, whose answer may only have been lost.
 TRIES = 3
@@ -116,8 +116,8 @@ async def _join_in_pool(run: Run, plan: RestorePlan) -> None:
 
 def _describe_ended(run: Run) -> list[str]:
     """Return a sentence for each service that is not started: it may have ended over the data that are replaced."""
-    ended = list_ended(run.image, [one.name for one in run.list_units()])
-    names = sorted({short_name(run.name, run.image.units[one].mark("Service")) for one in ended})
+    ended = list_ended_copies(run.image, [one.name for one in run.list_units()])
+    names = sorted({short_name(run.name, run.image.units[one].mark("Service")) for _machine, one in ended})
     return [f"{one} has ended, and stays so: run it with 'flotilla -p {run.name} start {one}'." for one in names]
 
 

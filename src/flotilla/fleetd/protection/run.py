@@ -18,12 +18,13 @@ from ... import etcd as e
 from ...client.service_names import name_replica
 from ...common.protection import Operation, Protection
 from ...common.releases import JOB_FINISH_SECONDS, Release
-from ...common.unit.actions import StepWait, WantedUnit, plan_actions
+from ...common.unit.actions import Observation, StepWait, WantedUnit, plan_actions
 from ...spec import order
 from ...spec.deployment import Deployment
 from ..cluster.model import INACTIVE, LAUNCHED, LOADED, JobState, Unit, encode_unit
+from ..engine.exits import find_end
 from ..engine.image import Image
-from ..releases.observe import list_exited, observe, with_names
+from ..releases.observe import observe, with_names
 from ..volumes.leader import Leader, WorkError, read_current
 from ..volumes.migrations import has_stopped_service, list_pending
 from .requests import write_protection
@@ -45,27 +46,38 @@ def sort_into_steps(units: Iterable[Unit], deployment: Deployment) -> list[list[
     return [sorted(steps[key]) for key in sorted(steps)]
 
 
-def list_running(image: Image, names: Collection[str]) -> list[str]:
-    """Return those of these units that a present machine runs, or is still told to run."""
-    told = (key for key, one in image.assigns.items() if one.desired == LAUNCHED and not image.is_gone(key[0]))
-    active = (key for key, one in image.states.items() if one.active not in ("inactive", "failed"))
-    return sorted({name for _machine, name in (*told, *active) if name in names} - list_ended(image, names))
+def _judge_copies(image: Image, names: Collection[str]) -> dict[tuple[str, str], bool]:
+    """Return by machine and name whether each copy of these units has ended for good."""
+    snapshot, machines = image.snapshot(), {name: set[str]() for name in names if name in image.units}
+    for machine, name in (key for key in (*image.assigns, *image.states) if key[1] in machines):
+        machines[name].add(machine)
+    return {
+        (machine, name): bool(find_end(snapshot, image.units[name], [machine] if image.units[name].is_global else own))
+        for name, own in machines.items()
+        for machine in own or [""]  # one without a machine has the record of its end
+    }
+
+
+def list_ended_copies(image: Image, names: Collection[str]) -> set[tuple[str, str]]:
+    """Return machine and name of each copy of these units that has ended for good."""
+    return {key for key, has_ended in _judge_copies(image, names).items() if has_ended}
 
 
 def list_ended(image: Image, names: Collection[str]) -> set[str]:
-    """Return those of these units that have ended for good: with 0, or with a failure and ``restart: "no"``.
+    """Return those of these units that have ended for good on all their machines. An operation leaves them alone."""
+    copies = _judge_copies(image, names)
+    return {name for _machine, name in copies} - {name for (_machine, name), ended in copies.items() if not ended}
 
-    An operation leaves them as they are, as it would run them again by stopping and starting them.
+
+def list_running(image: Image, names: Collection[str]) -> list[str]:
+    """Return those of these units that a present machine runs, or is still told to run.
+
+    One that has ended counts until its machine is told so: the stop of another unit could wipe out the only trace.
     """
-
-    def has_failed(unit: Unit) -> bool:
-        is_final = unit.desired == LAUNCHED and not unit.is_job and ("Service", "Restart", "no") in unit.options
-        states = [one for one in image.states.values() if one.name == unit.name]
-        # one that its machine refuses to install, as for lack of its data, has not run
-        return is_final and bool(states) and all(one.active == "failed" and one.load != "error" for one in states)
-
-    units = [image.units[name] for name in names if name in image.units]
-    return list_exited(image, units) | {one.name for one in units if has_failed(one)}
+    told = {key for key, one in image.assigns.items() if one.desired == LAUNCHED and not image.is_gone(key[0])}
+    active = {key for key, one in image.states.items() if one.active not in ("inactive", "failed")}
+    known = {key for key in list_ended_copies(image, names) if key not in told or image.assigns[key].done}
+    return sorted({name for _machine, name in (told | active) - known if name in names})
 
 
 class Run:
@@ -195,8 +207,14 @@ class Run:
             name = name_replica(self.deployment.name, list_running(self.image, names)[0])
             raise WorkError(f"{name} has not stopped within {seconds:.0f} s: see 'flotilla ps'")
 
-    async def _await_up(self, names: Collection[str]) -> str:
-        """Return why one of these units does not come up, or "" when all are."""
+    def _observe(self, names: Collection[str], ended: Collection[tuple[str, str]]) -> Observation:
+        """Return how units are doing. The ``ended`` copies, by machine and name, count as up."""
+        seen = observe(self.image, names)
+        states = (one._replace(active="active") if (one.machine_id, one.name) in ended else one for one in seen.states)
+        return replace(seen, states=list(states))
+
+    async def _await_up(self, names: Collection[str], ended: Collection[tuple[str, str]]) -> str:
+        """Return why one of these units does not come up, or "" when all are, but for their ``ended`` copies."""
         engine, seen = self.leader.engine, observe(self.image, names)
         wanted = [WantedUnit(name, LAUNCHED, one.options, frozenset()) for name, one in seen.units.items()]
         wait = StepWait(
@@ -206,7 +224,7 @@ class Run:
             (),
             partial(name_replica, self.deployment.name),
         )
-        while not (failure := wait.update(observe(self.image, names), time.monotonic())) and wait.pending:
+        while not (failure := wait.update(self._observe(names, ended), time.monotonic())) and wait.pending:
             with suppress(TimeoutError):  # the wait looks at the clock
                 async with asyncio.timeout(wait.wake_at - time.monotonic()):
                     await engine.changed_since(engine.revision)
@@ -234,8 +252,9 @@ class Run:
         ]
         for step in self._list_steps({*stopped, *jobs, *running}):
             awaited = {*step}.difference(self.were_down, list_ended(self.image, step))
+            ended = list_ended_copies(self.image, step)
             await self._set_state([name for name in step if not (failure and name in jobs)], LAUNCHED)
-            failure = failure or (await self._await_up(awaited) if waits else "")
+            failure = failure or (await self._await_up(awaited, ended) if waits else "")
         await self.note(stopped=())
         if failure:
             raise WorkError(f"{failure.rstrip('.')}: see 'flotilla -p {self.name} logs'" if self.name else failure)
