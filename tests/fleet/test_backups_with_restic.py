@@ -195,8 +195,81 @@ def test_the_logs_of_every_sqlite_database_are_left_out_however_many_files_a_dum
     assert ("small.db-wal" in contents.replaces, len(contents.replaces) < 1100) == (True, True)
 
 
+def test_the_patterns_of_a_dump_do_not_grow_with_its_databases():
+    with tarfile.open(fileobj=(archive := io.BytesIO()), mode="w") as tar:
+        for name in (f"{number}{rest}" for number in range(2000) for rest in (".db", "/MANIFEST-1")):
+            (member := tarfile.TarInfo(name)).size = 16
+            tar.addfile(member, io.BytesIO(b"SQLite format 3\0"))
+    assert len(dumps.copy_archive(io.BytesIO(archive.getvalue()), len).replaces) <= 2200
+
+
 def test_a_base_backup_of_postgresql_replaces_its_whole_folder():
     with tarfile.open(fileobj=(archive := io.BytesIO()), mode="w") as tar:
         for name in ("backup_label", "base/1/PG_VERSION", "PG_VERSION"):
             tar.addfile(tarfile.TarInfo(name), io.BytesIO())
     assert dumps.copy_archive(io.BytesIO(archive.getvalue()), len).replaces == ("*",)
+
+
+def restore(repository, saved, folder):
+    """Restore a volume into a new folder, and return the texts of its files by their paths."""
+    folder.mkdir()
+    repository.restore_files(saved.snapshot, {saved.name: folder})
+    for path, snapshot in saved.dumps.items():
+        repository.restore_dump(snapshot, folder, path)
+    return {str(one.relative_to(folder)): one.read_text() for one in folder.rglob("*") if one.is_file()}
+
+
+@pytest.mark.root
+def test_the_logs_of_an_unknown_database_are_restored_apart_from_its_dump(repository, tmp_path):
+    volume, copy = tmp_path / "volume", tmp_path / "copy"
+    dumped = {"dump.rdb": "whole", "member/snap/db": "whole", "mémber\\\n/wal/0.wal": "whole"}
+    logs = dict.fromkeys(("journal/1/a", "db.log", "member/wal/1", "mémber\\\n/wal/1.wal"), "later")
+    kept = dict.fromkeys(("key.pem", "a.aof", "catalog", "uploads/journal.pdf", "uploads/wal/1", "member/id"), "mine")
+    write_files(volume / "a[1]", {**dict.fromkeys(dumped, "torn"), **logs, **kept})
+    write_files(copy, dumped)
+    os.chown(volume / "a[1]", 999, 998)
+    restore(repository, save_with_dump(repository, volume, f"tar -C {copy} -c ."), tmp_path / "restored")
+    folder = tmp_path / "restored/a[1]"
+    found = {str(one.relative_to(folder)): one.read_text() for one in folder.rglob("*") if one.is_file()}
+    assert not found.keys() & logs
+    (aside,) = folder.glob("flotilla-aside-*")
+    assert found == dumped | kept | {f"{aside.name}/{name}": text for name, text in logs.items()}
+    assert {one.stat().st_uid for one in (aside, *aside.rglob("*")) if one.is_dir()} == {999}
+
+
+@pytest.mark.root
+def test_beside_a_dump_of_sqlite_no_other_file_is_taken_for_a_log(repository, tmp_path):
+    files = {"a[1]/db": "SQLite format 3\0", "a[1]/journal/monday": "1", "a[1]/other.db-wal": "2"}
+    write_files(volume := tmp_path / "volume", files)
+    saved = save_with_dump(repository, volume, f"tar -C '{volume}/a[1]' -c db")
+    assert restore(repository, saved, tmp_path / "restored") == files
+
+
+@pytest.mark.root
+def test_a_dump_may_have_thousands_of_databases(repository, tmp_path, monkeypatch):
+    monkeypatch.setattr(dumps, "_MOST_LEFT_OUT", 10)  # restic compares each of these files with each pattern
+    volume, copy = tmp_path / "volume", tmp_path / "copy"
+    names = [f"a[1]/{'tenants' * 20}/{number}" for number in range(3000)]
+    dumped = {f"{name}.db": "SQLite format 3\0" for name in names} | {f"{name}/MANIFEST-1": "1" for name in names[:300]}
+    stale = {f"{name}.db-wal": "later" for name in names} | {f"{name}/more/2.ldb": "later" for name in names[:300]}
+    write_files(volume, {**dict.fromkeys(dumped, "torn"), **stale, "a[1]/key.pem": "mine"})
+    write_files(copy, dumped)
+    saved = save_with_dump(repository, volume, f"tar -C '{copy}/a[1]' -c .")
+    is_whole = restore(repository, saved, tmp_path / "restored") == dumped | {"a[1]/key.pem": "mine"}
+    assert (is_whole, [*(tmp_path / "restored").rglob("more")], saved.size > 0) == (True, [], True)
+
+
+@pytest.mark.root
+def test_a_backup_that_has_only_the_dump_of_a_folder_is_restored_whole(repository, tmp_path):
+    """That is what release 5.0.0 saves."""
+    dumped = {"db": "whole", "db-wal": "its own", "log/1": "its own", "pg/PG_VERSION": "17", "pg/base/1": "whole"}
+    write_files(volume := tmp_path / "volume", {"beside.log": "1", "data/db": "torn"})
+    write_files(copy := tmp_path / "copy", dumped)
+    (copy / "pg/empty").mkdir()
+    (copy / "pg/link").symlink_to("empty")
+    with subprocess.Popen(["tar", "-C", copy, "-c", "."], stdout=subprocess.PIPE) as tar:
+        parts = {"data": repository.save_dump(tar.stdout.fileno(), "token")}
+    snapshot = repository.save_files({"volume": volume}, "token", ["/volume/data/*"])
+    found = restore(repository, SavedVolume("volume", "m", snapshot=snapshot, dumps=parts), tmp_path / "restored")
+    assert found == {"beside.log": "1", **{f"data/{name}": text for name, text in dumped.items()}}
+    assert (tmp_path / "restored/data/pg/link").is_dir()

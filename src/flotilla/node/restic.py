@@ -27,6 +27,7 @@ from ..common import codec
 from ..common.layout import RUNTIME
 from ..common.protection import Backup, without_credentials
 from ..common.unit.records import REMOTE_TYPES
+from .dumps import clear_beside
 
 CACHE = "/var/cache/flotilla/restic"
 #: Beginnings of tags: of a snapshot with files, before the operation's token; of one with a backup's record, before
@@ -342,16 +343,21 @@ class Repository:
         self.restic("restore", snapshot, "--no-lock", "--no-cache", "--target=.", *only, folders=folders)
 
     def restore_dump(self, snapshot: str, folder: Path, path: str) -> None:
-        """Unpack the archive of a snapshot at a path below a folder, over the files that are there."""
+        """Unpack the archive of a snapshot at a path below a folder, in place of its databases' files there."""
         options = ("--numeric-owner", "--preserve-permissions", "--no-overwrite-dir", "--ignore-zeros")
-        tar = wrap_with_volumes({"volume": folder}, ["tar", "--extract", f"--directory=volume/{path}", *options])
-        with tempfile.TemporaryFile("w+", errors="replace") as problems:
-            with subprocess.Popen(tar, stdin=subprocess.PIPE, stdout=problems, stderr=problems) as process:
+        words = ["tar", "--extract", f"--directory=volume/{path}", *options, "--verbose", "--quoting-style=escape"]
+        tar, plain = wrap_with_volumes({"volume": folder}, words), {**os.environ, "LC_ALL": "C"}
+        with tempfile.TemporaryFile("w+", errors="replace") as problems, tempfile.TemporaryFile() as names:
+            with subprocess.Popen(tar, stdin=subprocess.PIPE, stdout=names, stderr=problems, env=plain) as process:
                 assert process.stdin is not None
                 self.restic("dump", "--no-lock", "--no-cache", snapshot, DUMP_FILE, stdout=process.stdin.fileno())
             problems.seek(0)
             if process.returncode:
                 raise ProgramError("tar", process.returncode, problems.read())
+            names.seek(0)
+            # tar escapes bytes as C does
+            members = [os.fsdecode(line[:-1].decode("unicode_escape").encode("latin-1")) for line in names]
+        clear_beside(folder / path, members)
 
     def remove(self, backups: Sequence[str], parts: Sequence[str]) -> None:
         """Remove snapshots by their ids; records first, so that no backup is ever listed without its parts."""
