@@ -71,21 +71,22 @@ def test_data_return_on_another_machine_and_a_service_that_has_exited_never_runs
     """The machine that gets the restored data still has the files that a move has left there."""
     folder, db = "/srv/shop/db", {**IDLE, "volumes": ["/srv/shop/db:/data"]}
     seed = {**db, "restart": "no", "depends_on": ["db"], "command": "sh -c 'sleep 3; echo seed >>/data/file'"}
-    shop.describe({"db": db, "seed": seed}, backup=server.settings)
+    guest = {**seed, "network_mode": "service:db", "command": "sh -c 'sleep 3; echo guest >>/data/guest'"}
+    shop.describe({"db": db, "seed": seed, "guest": guest}, backup=server.settings)
     shop.up()
 
     def read() -> list[str]:
-        wait("the exit of the seed", 60, lambda: "exited" in shop.flotilla("ps"), pause=1)
-        return lab.on(shop.host(folder), "docker exec shop-db-1 cat /data/file").split()
+        wait("the exit of both", 60, lambda: shop.flotilla("ps").count("exited") == 2, pause=1)
+        return lab.on(shop.host(folder), "docker exec shop-db-1 cat /data/guest /data/file").split()
 
-    assert read() == ["seed"]
+    assert read() == ["guest", "seed"]
     second = lab.others(first := shop.host(folder))[0]
     shop.flotilla("volume", "move", folder, second)
     said = words(lab.play("drain.yml", drain_hosts=second, more=["--check"]))
     assert said.index(f"{second} has these volumes without a backup: {folder}") < said.index("Move the machine's units")
     shop.sh("db", "echo saved >>/data/file")
     shop.flotilla("backup")
-    assert read() == ["seed", "saved"]
+    assert read() == ["guest", "seed", "saved"]
     said = words(lab.play("drain.yml", drain_hosts=second, more=["--check"]))
     assert [text for text in ("has these volumes", "may have volumes") if text in said] == []
 
@@ -93,13 +94,13 @@ def test_data_return_on_another_machine_and_a_service_that_has_exited_never_runs
     lab.kill(second)
     wait("the loss of the machine", 60, lambda: not shop.records()[folder]["present"], pause=0.5)
     shop.follow(shop.flotilla("backup", fails=True), "restore", "--yes", f"--machine={first}")
-    assert (shop.host(folder), read()) == (first, ["seed", "saved"])
-    shop.flotilla("start", "seed")
-    assert read() == ["seed", "saved", "seed"]
+    assert (shop.host(folder), read()) == (first, ["guest", "seed", "saved"])
+    shop.flotilla("start", "seed", "guest")
+    assert read() == ["guest", "guest", "seed", "saved", "seed"]
 
     lab.revive()
     shop.flotilla("restore", "--yes", "--from", shop.await_aside(2)[0])
-    assert (shop.host(folder), read()) == (second, ["seed", "saved", "newest"])
+    assert (shop.host(folder), read()) == (second, ["guest", "seed", "saved", "newest"])
     places = "/etc /run/fleet/units /run/fleet/agent /run/systemd /var/lib/flotilla /var/lib/etcd /var/log"
     assert set(lab.on_all(f"grep -rlFf - {places} || :", stdin=PASSWORD).values()) == {""}
     assert PASSWORD not in "".join(lab.on_all("journalctl; fleetctl list-files; ps axww").values())

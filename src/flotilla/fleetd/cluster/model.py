@@ -173,8 +173,8 @@ class Target:
     A reason beside a machine says what the unit waits for there. ``done`` is the revision of the unit that has run to
     completion (Type=oneshot), which is not run again; 0: none. ``leaves`` is the machine that was told to let go a unit
     that must not run twice (OnPartition=stop), until it has stopped it; ``data`` is where a unit that sticks keeps its
-    data, for when it comes again. The record outlives the unit for both. ``exited`` is the hash with which a replica
-    has exited with 0, and is not started again.
+    data, for when it comes again. The record outlives the unit for both. ``exited`` tells with which hash and how a
+    replica has ended, and is not started again: see ``engine/exits.py``.
     """
 
     machine: str = ""
@@ -206,9 +206,9 @@ class Assignment:
     options: tuple[UnitOption, ...]
     desired: JobState
     done: bool = False
-    """It has run to completion, or exited with 0: the machine keeps the file and does not start it."""
+    """It has run to completion, or is a replica that has ended: the machine keeps the file and does not start it."""
     revision: int = 0
-    """That of the unit: with another one, a Type=oneshot unit is run again."""
+    """That of the unit: with another one, a Type=oneshot unit is run again. 0 for a replica that has failed."""
 
     @cached_property
     def hash(self) -> str:
