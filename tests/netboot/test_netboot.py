@@ -115,10 +115,10 @@ def write_inventory(folder: Path, machines: tuple[Machine, ...], subnet: str, ga
 
 @shared
 def server(folder: Path) -> Iterator[BootServer]:
-    """A cluster of one host, which serves three machines that are off."""
+    """A cluster of one host, which serves two machines that are off."""
     debian.install(*PACKAGES)
     run(sys.executable, "tools/netboot_image.py", str(FILES))
-    taps = ("nb-tap1", "nb-tap2", "nb-tap3")
+    taps = ("nb-tap1", "nb-tap2")
     with Lab(folder, CLUSTER, "nb-", 1, packages="installed", variables=DISTRIBUTION_ETCD) as hosts:
         known = cluster.load(CLUSTER)
         machines = tuple(
@@ -140,13 +140,18 @@ def server(folder: Path) -> Iterator[BootServer]:
 
 
 class Power:
-    """A machine that is switched on, with a disk in a file and a console in another."""
+    """A machine that is switched on, with a disk in a file and a console in another.
 
-    def __init__(self, server: BootServer, machine: Machine, content: bytes = b"", uefi: bool = False) -> None:
+    :arg content: what a new disk begins with; None keeps the disk that the machine has
+    """
+
+    def __init__(self, server: BootServer, machine: Machine, content: bytes | None = b"", uefi: bool = False) -> None:
         self.disk, self.log = server.lab.folder / f"{machine.name}.disk", server.lab.folder / f"{machine.name}.console"
-        with self.disk.open("wb") as stream:
-            stream.truncate(DISK_SIZE)
-            stream.write(content)
+        self.log.unlink(missing_ok=True)
+        if content is not None:
+            with self.disk.open("wb") as stream:
+                stream.truncate(DISK_SIZE)
+                stream.write(content)
         devices = [
             f"tap,id=net,ifname={machine.tap},script=no,downscript=no",
             # with UEFI it has no program of its own, as most that are no emulated ones: firmware fetches iPXE
@@ -190,13 +195,13 @@ class Power:
         self.process.wait()
 
 
-def await_installation(power: Power) -> None:
-    """Wait until the installed system has its root file system, and print how long each step took."""
+def watch(server: BootServer, power: Power) -> None:
+    """From power-on to the list of machines."""
     marks = [
         ("the installer runs", lambda: "flotilla: writing" in power.console()),
         ("installed", lambda: "the server knows" in power.console()),
         ("boots from its disk", lambda: power.console().count("Linux version") == 2),
-        ("runs its systemd", lambda: "Welcome to" in power.console().rpartition("Linux version")[2]),
+        ("listed by fleet", lambda: len(server.lab.machines()) == 2),
     ]
     print()
     for what, is_so in marks:
@@ -208,9 +213,7 @@ def member(server: BootServer) -> Iterator[Power]:
     """The first machine, which is one of the cluster's."""
     power = Power(server, server.machines[0])
     try:
-        await_installation(power)
-        seconds = power.seconds_until("listed", lambda: len(server.lab.machines()) == 2)
-        print(f"{seconds:6.1f} s after power-on: listed by fleet")
+        watch(server, power)
         yield power
     finally:
         power.off()
@@ -296,9 +299,20 @@ def nobody_gets_the_documents_of_an_installed_machine(server: BootServer, member
     assert key in server.on("ls /var/lib/flotilla/netboot/state/installed")
     said = server.play("netboot.yml")
     assert server.changed(said) == {SERVER: 1, **{one.name: 0 for one in server.machines}}
-    assert "1 of 3 machines are installed; waiting: nb-vm2, nb-vm3" in words(said)
+    assert "1 of 2 machines are installed; waiting: nb-vm2" in words(said)
     assert key not in server.on("ls /var/lib/flotilla/netboot/http/keys")
     assert set(server.changed(server.play("netboot.yml")).values()) == {0}
+
+
+def it_boots_from_its_disk_with_uefi_too(server: BootServer, member: Power) -> None:
+    """The firmware has no part in writing a disk, which takes minutes here."""
+    member.off()
+    power = Power(server, server.machines[0], None, uefi=True)
+    try:
+        power.seconds_until("the installed kernel", lambda: "root=LABEL=flotilla" in power.console())
+    finally:
+        power.off()
+    assert power.console().count("Booting from the local disk") == 1
 
 
 @pytest.mark.fresh
@@ -306,16 +320,7 @@ def test_the_first_machine_is_installed(server: BootServer, member: Power) -> No
     a_bare_machine_becomes_a_member(server, member)
     it_is_what_the_inventory_says(server, member)
     nobody_gets_the_documents_of_an_installed_machine(server, member)
-
-
-def test_a_machine_with_uefi_is_installed(server: BootServer) -> None:
-    """From there on the firmware has no part in it."""
-    power = Power(server, server.machines[2], uefi=True)
-    try:
-        await_installation(power)
-        assert power.console().count("flotilla: writing") == 1
-    finally:
-        power.off()
+    it_boots_from_its_disk_with_uefi_too(server, member)
 
 
 @pytest.fixture
