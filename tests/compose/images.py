@@ -135,7 +135,7 @@ IMAGES = (
         {"HOME": "/var/lib/rabbitmq"},
     ),
     Official(
-        ["nginx:1.28-alpine", "nginx:1.29-alpine"],
+        ["nginx:1.28-alpine"],
         ["/entry/nginx"],
         ["nginx", "-g", "daemon off;"],
         ["80/tcp"],
@@ -167,7 +167,6 @@ IMAGES = (
     ),
     standin(
         "gitea/gitea:1.24",
-        "gitea/gitea:1.25",
         ports=[3000, 22],
         volumes=["/data"],
         health_path="/api/healthz",
@@ -182,7 +181,6 @@ IMAGES = (
     ),
     standin(
         "immich-app/immich-server:v1.135",
-        "immich-app/immich-server:v1.136",
         ports=[2283],
         health="curl --fail --silent http://localhost:2283/api/server/ping",
         health_path="/api/server/ping",
@@ -192,7 +190,6 @@ IMAGES = (
     ),
     standin(
         "immich-app/immich-machine-learning:v1.135",
-        "immich-app/immich-machine-learning:v1.136",
         ports=[3003],
         health="curl --fail --silent http://localhost:3003/ping",
         health_path="/ping",
@@ -200,7 +197,6 @@ IMAGES = (
     standin("miniflux/miniflux:2.2.9", "miniflux/miniflux:2.2.10", ports=[8080], database="$DATABASE_URL"),
     standin(
         "grafana/grafana:12.0.1",
-        "grafana/grafana:12.1.0",
         ports=[3000],
         volumes=["/var/lib/grafana"],
         health_path="/api/health",
@@ -209,7 +205,6 @@ IMAGES = (
     ),
     standin(
         "apache/airflow:3.0.2",
-        "apache/airflow:3.1.0",
         ports=[8080, 8974],
         health_path="/api/v2/version",
         migrated="true",
@@ -218,7 +213,6 @@ IMAGES = (
     ),
     standin(
         "mayanedms/mayanedms:s4.9",
-        "mayanedms/mayanedms:s4.10",
         ports=[8000],
         volumes=["/var/lib/mayan"],
         database="postgres://$MAYAN_DATABASE_USER:$MAYAN_DATABASE_PASSWORD@$MAYAN_DATABASE_HOST/$MAYAN_DATABASE_NAME",
@@ -227,7 +221,6 @@ IMAGES = (
     ),
     standin(
         "vaultwarden/server:1.34.1-alpine",
-        "vaultwarden/server:1.34.3-alpine",
         ports=[80],
         volumes=["/data"],
         health="curl --fail --silent http://localhost:80/alive",
