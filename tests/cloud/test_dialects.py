@@ -32,7 +32,7 @@ from ansible_collections.flotilla.cluster.tests.unit.plugins.module_utils._cloud
 from localhosts import image
 from localhosts.system import Progress, mounts_below
 from support import debian
-from support.commands import ROOT
+from support.commands import ANSIBLE_PLAYBOOK, ROOT
 from support.lab import DISTRIBUTION_ETCD, Lab
 
 IGNITABLE = {key: value for key, value in EVERYTHING.items() if key != "packages"}
@@ -252,7 +252,7 @@ def test_an_iso_has_the_label_and_the_files_that_machines_look_for(tmp_path: Pat
     variables = {"cloud_config_media": "iso", "cloud_config_target": target, "cloud_config_directory": str(folder)}
     tasks = [{"hosts": "all", "gather_facts": False, "roles": [{"role": "flotilla.cluster.cloud_config"}]}]
     play.write_text(json.dumps([{**tasks[0], "vars": {**variables, "cloud_config_description": {"hostname": "a"}}}]))
-    command = [str(Path(sys.executable).with_name("ansible-playbook")), "-i", "core-01,", str(play)]
+    command = [*ANSIBLE_PLAYBOOK, "-i", "core-01,", str(play)]
     environment = {**os.environ, "ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"), "ANSIBLE_NOCOLOR": "1"}
     unchanged = []
     for more in (["--check"], [], ["--check"], []):

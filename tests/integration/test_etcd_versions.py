@@ -10,7 +10,6 @@ import base64
 import json
 import os
 import subprocess
-import sys
 import threading
 import time
 import typing as t
@@ -23,6 +22,7 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._common import et
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.snapshot_revision import read_revision
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
 from support import debian
+from support.commands import ANSIBLE_PLAYBOOK
 from support.etcd import free_port
 from support.etcd_builds import VERSIONS, build
 from support.secure_etcd import SecureCluster
@@ -439,7 +439,7 @@ def test_lookups_read_it_from_variables_and_from_the_environment_of_etcdctl(
     write = {"ansible.builtin.copy": {"content": "{{ asked | to_json }}", "dest": str(tmp_path / "found")}}
     play = [{"hosts": "localhost", "gather_facts": False, "vars": {"asked": asks}, "tasks": [write]}]
     (tmp_path / "play.yml").write_text(json.dumps(play))
-    command = [str(Path(sys.executable).with_name("ansible-playbook")), "-i", "localhost,", "-c", "local"]
+    command = [*ANSIBLE_PLAYBOOK, "-i", "localhost,", "-c", "local"]
     variables = {f"flotilla_etcd_{name}": here[name] for name in ("client_cert", "client_key")}
     variables["ansible_python_interpreter"] = warm_python()
     environment = {"ETCDCTL_ENDPOINTS": ",".join(here["endpoints"]), "ETCDCTL_CACERT": here["ca_cert"]}

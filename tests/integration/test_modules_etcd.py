@@ -22,6 +22,7 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.cluster imp
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.kv_entries import Wanted
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
 from support import debian
+from support.commands import ANSIBLE_PLAYBOOK
 from support.etcd import EtcdProcess, free_port, running_etcd
 from support.secure_etcd import (
     Authority,
@@ -226,7 +227,7 @@ def test_as_ansible_runs_it(small: SecureCluster, tmp_path: Path) -> None:
     (tmp_path / "play.json").write_text(json.dumps([play]))
 
     def run(*flags: str) -> str:
-        command = [str(Path(sys.executable).parent / "ansible-playbook"), "-i", "localhost,", *flags]
+        command = [*ANSIBLE_PLAYBOOK, "-i", "localhost,", *flags]
         done = subprocess.run(
             [*command, str(tmp_path / "play.json")],
             cwd=ROOT,

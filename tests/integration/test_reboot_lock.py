@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 from ansible_collections.flotilla.cluster.plugins.lookup import this_run
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
+from support.commands import ANSIBLE_PLAYBOOK
 from support.etcd import EtcdProcess, running_etcd
 from support.fleet_modules import Run
 from support.plays import LOCAL
@@ -40,9 +41,8 @@ def reboot(etcd: EtcdProcess, folder: Path, **variables: str) -> str:
     (folder / "hosts.json").write_text(json.dumps({"all": {"children": {"etcd": {"hosts": {"m": host}}}}}))
     access = {"names": ["m"], "patient": {"endpoints": [etcd.url]}}
     given = {"__flotilla_plan": {"hosts": {"m": {"etcd_access": access}}}, **variables}
-    program = str(Path(sys.executable).with_name("ansible-playbook"))
     done = subprocess.run(
-        [program, "-i", str(folder / "hosts.json"), "playbooks/reboot.yml", "-e", json.dumps(given)],
+        [*ANSIBLE_PLAYBOOK, "-i", str(folder / "hosts.json"), "playbooks/reboot.yml", "-e", json.dumps(given)],
         cwd=ROOT,
         capture_output=True,
         text=True,

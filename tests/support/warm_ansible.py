@@ -15,7 +15,7 @@ import sys
 import time
 from pathlib import Path
 
-CACHE = Path(__file__).resolve().parents[1] / "output/compiled"
+CACHE = Path("~/.cache/flotilla/warm-ansible").expanduser()
 BYTECODE = Path(__file__).resolve().parents[2] / "plugins/module_utils/_bytecode.py"
 #: Not the collection's own folder, which must be missing on a host that was only looked at.
 ON_HOSTS = "/run/test-bytecode"

@@ -6,11 +6,10 @@
 import hashlib
 import json
 import re
-import sys
 from pathlib import Path
 
 import yaml
-from support.commands import ROOT, done
+from support.commands import ANSIBLE_PLAYBOOK, ROOT, done
 from support.playbooks import steps
 from support.warm_python import warm_python
 
@@ -71,8 +70,7 @@ def test_documents_are_written_and_releases_fetched_without_sudo(tmp_path: Path)
     ]
     play = {"hosts": "all", "gather_facts": False, "environment": {"PATH": f"{programs}:/usr/bin:/bin"}, "tasks": tasks}
     (tmp_path / "play.yml").write_text(json.dumps([play]))
-    program = str(Path(sys.executable).with_name("ansible-playbook"))
-    done(program, "-i", str(tmp_path / "hosts.json"), *options, str(tmp_path / "play.yml"), timeout=300)
+    done(*ANSIBLE_PLAYBOOK, "-i", str(tmp_path / "hosts.json"), *options, str(tmp_path / "play.yml"), timeout=300)
     assert (tmp_path / ".cloud-config/flotilla/new.iso").exists()
     assert (tmp_path / "cache/release").exists()
     assert (tmp_path / "many/new/user-data").exists()

@@ -6,13 +6,12 @@
 import json
 import re
 import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
-from support.commands import ROOT
+from support.commands import ANSIBLE_PLAYBOOK, ROOT
 from support.playbooks import FILES, PLAYBOOKS, Step, steps
 
 LOST = {"ansible_host": "127.0.0.1", "ansible_port": 1}
@@ -21,8 +20,7 @@ LOST = {"ansible_host": "127.0.0.1", "ansible_port": 1}
 def run(folder: Path, playbook: Path, inventory: dict[str, Any], *options: str) -> tuple[int, str]:
     """Return the exit status of a playbook, and its output on one line."""
     (folder / "hosts.json").write_text(json.dumps(inventory))
-    program = Path(sys.executable).with_name("ansible-playbook")
-    command = [str(program), "-i", str(folder / "hosts.json"), *options, str(playbook)]
+    command = [*ANSIBLE_PLAYBOOK, "-i", str(folder / "hosts.json"), *options, str(playbook)]
     ended = subprocess.run(command, cwd=ROOT, input="", capture_output=True, text=True, timeout=300, check=False)
     return ended.returncode, " ".join((ended.stdout + ended.stderr).split())
 

@@ -8,7 +8,6 @@ import os
 import shlex
 import shutil
 import stat
-import sys
 import tarfile
 from pathlib import Path
 from typing import Any
@@ -16,7 +15,7 @@ from typing import Any
 import pytest
 import yaml
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.steps import FINISH, SETUP
-from support.commands import ROOT, done
+from support.commands import ANSIBLE_PLAYBOOK, ROOT, done
 from support.warm_python import warm_python
 
 pytestmark = pytest.mark.root
@@ -32,9 +31,8 @@ def run(folder: Path, tasks: list[dict[str, Any]], hosts: str = "one", fails: bo
     """Run a play with these tasks, and return what it says."""
     written = {"hosts": "all", "connection": "local", "gather_facts": False, **options, "tasks": tasks}
     (folder / "play.yml").write_text(json.dumps([written]))
-    program = Path(sys.executable).with_name("ansible-playbook")
     interpreter = f"ansible_python_interpreter={warm_python()}"
-    command = shlex.join([str(program), "-i", f"{hosts},", "-e", interpreter, str(folder / "play.yml")])
+    command = shlex.join([*ANSIBLE_PLAYBOOK, "-i", f"{hosts},", "-e", interpreter, str(folder / "play.yml")])
     return done("sh", "-c", f"umask 077; exec {command}", timeout=120, check=not fails)[0]
 
 
@@ -220,8 +218,7 @@ def test_quadlets_are_deployed_while_the_first_machine_is_down(tmp_path: Path) -
     here = f"ansible_connection=local ansible_become=false ansible_python_interpreter={warm_python()}"
     inventory = f"[machines]\ngone ansible_host=127.0.0.1 ansible_port=1\nhere {here}\n"
     (tmp_path / "hosts").write_text(inventory)
-    program = str(Path(sys.executable).with_name("ansible-playbook"))
-    command = (program, "-i", str(tmp_path / "hosts"), str(ROOT / "playbooks/quadlets.yml"))
+    command = (*ANSIBLE_PLAYBOOK, "-i", str(tmp_path / "hosts"), str(ROOT / "playbooks/quadlets.yml"))
     path = f"{tmp_path}:{os.environ['PATH']}"
     said, _errors = done(*command, "-e", f"quadlets={tmp_path}/shop", timeout=120, check=False, PATH=path)
     assert (tmp_path / "deployed").read_text().split() == ["web.container"], said

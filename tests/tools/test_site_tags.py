@@ -3,19 +3,15 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The tags of site.yml as ansible-playbook sees them. What they select is tested with the plan, in test_tags.py."""
 
-import sys
-from pathlib import Path
-
 import yaml
-from support.commands import ROOT, done
+from support.commands import ANSIBLE_PLAYBOOK, ROOT, done
 
 SITE = ROOT / "playbooks/site.yml"
 
 
 def test_each_role_of_the_play_is_listed_as_a_tag_and_documented() -> None:
     roles = yaml.safe_load(SITE.read_text())[-1]["vars"]["__flotilla_roles"]
-    program = str(Path(sys.executable).with_name("ansible-playbook"))
-    listed, _warnings = done(program, "-i", "one,", "--list-tags", str(SITE), timeout=300)
+    listed, _warnings = done(*ANSIBLE_PLAYBOOK, "-i", "one,", "--list-tags", str(SITE), timeout=300)
     assert f"TASK TAGS: [{', '.join(sorted([*roles, 'always', 'never']))}]" in listed
     section = (ROOT / "docs/reference.md").read_text().partition("### Tags")[2].partition("\n## ")[0]
     assert [role for role in roles if f"`{role}`" not in section] == []

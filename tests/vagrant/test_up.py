@@ -21,7 +21,7 @@ from pathlib import Path
 import pytest
 from localhosts import packages
 from support import debian
-from support.commands import ROOT, done
+from support.commands import ANSIBLE_PLAYBOOK, ROOT, done
 from support.wait import wait
 
 CACHE = Path("/var/cache/flotilla/vagrant")
@@ -139,11 +139,10 @@ def folder(provider: Lxc | Libvirt, tmp_path_factory: pytest.TempPathFactory) ->
 
 def documents(folder: Path, provider: Lxc | Libvirt) -> None:
     """What the machines read at their first boot, written before there is any."""
-    program = str(Path(sys.executable).with_name("ansible-playbook"))
     play = ["-i", str(folder / "inventory.vagrant.yml"), str(folder / "documents.yml"), *provider.variables]
     # the box has the packages, and there is no internet
     play += ["-e", '{"cloud_config_packages": [], "etcd_source": "distribution"}']
-    run(program, *play, **environment(folder), VAGRANT_DEFAULT_PROVIDER=provider.name)
+    run(*ANSIBLE_PLAYBOOK, *play, **environment(folder), VAGRANT_DEFAULT_PROVIDER=provider.name)
 
 
 def environment(folder: Path) -> dict[str, str]:
