@@ -34,7 +34,7 @@ from flotilla.cli.fleetctl.commands import GLOBAL_FLAGS
 from flotilla.client.flags import Options
 from flotilla.client.session import Session
 from flotilla.common.unit.records import Machine
-from support import etcd_builds
+from support import etcd_builds, processor
 from support.commands import ANSIBLE_PLAYBOOK, ROOT
 from support.wait import wait
 
@@ -174,6 +174,7 @@ class Lab:
 
     def _read_hosts(self) -> None:
         known = clusters.load(self.cluster)
+        processor.CLUSTERS.add(self.cluster)
         self.hosts = [host.name for host in known.hosts]
         self.addresses = [str(known.address(host)) for host in known.hosts]
         self._machine_ids = {host.name: host.machine_id for host in known.hosts}
@@ -182,6 +183,7 @@ class Lab:
         """Remove the hosts with their disks and their network."""
         assert os.geteuid() == 0, "local hosts need root: run this as root"
         clusters.down(self.cluster, True, _Quiet())
+        processor.CLUSTERS.discard(self.cluster)
 
     def kill(self, host: str) -> None:
         """End a host as a power failure does."""

@@ -4,7 +4,7 @@
 """A pytest plugin for all suites (see pyproject.toml): no test is skipped, and none depends on the order.
 
 ``TEST_ORDER=reverse`` runs the tests from the last to the first, which shows those that need an earlier one.
-``TEST_LOG=FILE`` appends each test's seconds and failure to that file at once: pytest prints them only at its end.
+``TEST_LOG=FILE`` appends each test's seconds, processor seconds and failure to that file at once.
 When a test fails, each of its fixtures that has a method ``keep_logs(folder)`` saves its hosts' logs.
 """
 
@@ -15,6 +15,10 @@ import time
 from collections.abc import Generator
 
 import pytest
+
+from support.processor import read_processor_seconds
+
+_LOGGED = pytest.StashKey[float]()
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -46,7 +50,8 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
     if report.when == "call" and report.failed:
         _keep_logs(item, report)  # now, as the hosts are removed with the fixture
     if os.environ.get("TEST_LOG") and (report.when == "call" or report.failed or report.duration >= 1):
-        line = f"{report.duration:7.1f} s {report.outcome} {report.when} {report.nodeid}\n"
+        before, item.config.stash[_LOGGED] = item.config.stash.get(_LOGGED, 0.0), (now := read_processor_seconds())
+        line = f"{report.duration:7.1f} s {now - before:7.1f} s {report.outcome} {report.when} {report.nodeid}\n"
         with open(os.environ["TEST_LOG"], "a") as log:
             log.write(f"{line}{report.longreprtext}\n{report.capstdout}\n" if report.failed else line)
     return report

@@ -75,8 +75,9 @@ def test_wait_returns_the_answer_or_names_the_last_error() -> None:
 
 def run_pytest(folder: Path, text: str, order: str = "") -> subprocess.CompletedProcess[str]:
     (folder / "test_it.py").write_text(text)
-    settings = {"PYTHONPATH": str(ROOT / "tests"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "TEST_ORDER": order}
-    settings["TEST_LOG"] = str(folder / "log")
+    settings = {"PYTHONPATH": f"{ROOT}/tests:{ROOT}/tools", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "TEST_ORDER": order}
+    settings |= {"TEST_LOG": str(folder / "log"), "FLOTILLA_HOSTS_USAGE": str(folder / "usage")}
+    (folder / "usage").touch()
     command = [sys.executable, "-m", "pytest", "-s", "-p", "support.pytest_rules", f"--basetemp={folder}/tmp"]
     return subprocess.run(command, cwd=folder, env=os.environ | settings, capture_output=True, text=True, check=False)
 
@@ -91,6 +92,13 @@ def test_a_skip_fails(tmp_path: Path, line: str) -> None:
 def test_a_failure_is_in_the_log_before_the_next_test_starts(tmp_path: Path) -> None:
     tests = "def test_first(): raise OSError('no luck')\ndef test_second(): assert 'no luck' in open('log').read()\n"
     assert "1 failed, 1 passed" in run_pytest(tmp_path, tests).stdout
+
+
+def test_the_log_counts_the_processor_time_of_hosts_for_the_test_that_used_them(tmp_path: Path) -> None:
+    tests = "import pathlib\ndef test_a(): pathlib.Path('usage').write_text('4000 1000')\ndef test_b(): pass\n"
+    assert "2 passed" in run_pytest(tmp_path, tests).stdout
+    calls = [line.split() for line in (tmp_path / "log").read_text().splitlines() if " call " in line]
+    assert [round(float(words[2]), -3) for words in calls] == [5000, 0]
 
 
 KEEPING = """
