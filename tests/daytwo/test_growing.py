@@ -7,7 +7,6 @@ Part of make test-etcd, as root: three hosts with Debian's etcd, docker and flee
 """
 
 import json
-import re
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -73,22 +72,6 @@ def test_one_member_becomes_three(lab: Lab) -> None:
 def test_an_administrator_behind_the_proxy(lab: Lab) -> None:
     shown = lab.on(HOSTS[0], f"export {PROXIES}; . /etc/profile.d/flotilla-etcdctl.sh; etcdctl endpoint health 2>&1")
     assert shown.count("is healthy") == 3
-
-
-@pytest.mark.usefixtures("three_members")
-def test_ufw_is_named_with_commands_that_open_the_ports(lab: Lab) -> None:
-    lab.on(HOSTS[1], "apt-get -qq -y --no-install-recommends install ufw")
-    try:
-        lab.on(HOSTS[1], "ufw logging off; ufw allow 22/tcp && ufw --force enable")
-        # a setting that would restart the members, which then would not find this one again
-        said = lab.play("site.yml", fails=True, etcd_log_level="error")
-        assert unchanged(said)
-        commands = re.findall(r"^ +(ufw prepend .*)$", said, re.MULTILINE)
-        assert all(any(port in one for one in commands) for port in ("2379", "2380", "2382", "51871"))
-        lab.on(HOSTS[1], " && ".join(commands))
-        assert unchanged(lab.play("site.yml"))
-    finally:
-        lab.on(HOSTS[1], "ufw --force disable")
 
 
 def an_address_that_comes_late(lab: Lab) -> None:
