@@ -234,6 +234,16 @@ def test_it_stays_failed_through_a_move_and_the_loss_of_its_machine_until_it_is_
     await_seed(shop, "running")
 
 
+def test_one_that_has_failed_leaves_a_drained_machine_although_it_starts_first(shop: Shop):
+    shop.up(1, "seed: {image: seed, restart: 'no', deploy: {update_config: {order: start-first}}}")
+    (machine,) = (one for one in shop.cluster.machines if SEED in one.systemd.active)
+    shop.cluster.call(lambda: machine.systemd.end(SEED, is_well=False))
+    await_record(shop, letters=machine.id[0])
+    shop("drain", f"core-{machine.id[0]}")  # it ends with 1, as the seed is still failed
+    wait("its leave", SECONDS, lambda: (machine.id, SEED) not in read_image(shop).states, pause=0.05)
+    assert shop.starts(SEED) == 1
+
+
 def test_one_that_a_stop_has_to_kill_has_not_ended(shop: Shop, monkeypatch):
     deploy(shop)
     systemd = shop.cluster.machines[0].systemd

@@ -71,7 +71,8 @@ class Planner(Placement):
         if unit is None or not machine_id or not unit.needs.start_first:
             return set()
         peers = [self.snap.units[peer] for peer in unit.needs.peers if peer in self.snap.units]
-        if all(is_up(one, self.snap.states.get((machine_id, one.name))) for one in (unit, *peers)):
+        awaited = (one for one in (unit, *peers) if self._find_end(one) != "failed")  # that one will not be started
+        if all(is_up(one, self.snap.states.get((machine_id, one.name))) for one in awaited):
             return set()
         others = [self.hosts[other] for other in self.held.get(name, ()) if other in self.hosts and other != machine_id]
         return {
