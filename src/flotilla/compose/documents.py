@@ -44,6 +44,8 @@ class _Loader(yaml.SafeLoader):
 
 # docker compose does not look at what is reset; an empty text still overrides what earlier files have
 _Loader.yaml_constructors = {None: _Loader.construct_untagged, "!reset": lambda _loader, _node: ""}
+# docker compose takes \' between double quotes, which YAML does not
+_Loader.ESCAPE_REPLACEMENTS = {**yaml.SafeLoader.ESCAPE_REPLACEMENTS, "'": "'"}  # type: ignore[misc]
 _Loader.yaml_implicit_resolvers = {"<": yaml.SafeLoader.yaml_implicit_resolvers["<"]}
 
 

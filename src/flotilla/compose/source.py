@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import re
 import typing as t
@@ -69,7 +70,8 @@ class Source:
         fill: t.Callable[[str, t.Sequence[str]], str] = lambda text, _env_files: text,
         shown: t.Callable[[str], str] = str,
     ) -> None:
-        self._fill, self._shown = fill, shown
+        # many services may extend one file, and each text with a variable costs a run of docker compose
+        self._fill, self._read, self._shown = functools.cache(fill), functools.cache(read_documents), shown
         self._first = next(iter(files), "")
         self._files: list[tuple[str, t.Any]] = []
         self.env_files: list[str] = []
@@ -94,7 +96,7 @@ class Source:
                 home = homes[0] if homes else os.path.dirname(paths[0])
                 own = env_files or [os.path.join(home, ".env")]
                 self.env_files += own
-                for included in read_documents(one):
+                for included in self._read(one):
                     self._add(one, included, _Scope(home, (*own, *scope.env_files)), (*above, path))
         for name in _pairs(inner(content, ["services"])):
             bases = self._list_bases(path, content, name, scope, ())
@@ -111,7 +113,7 @@ class Source:
         name = self._fill(str(inner(base, ["service"]) or base), scope.env_files)
         if file := inner(base, ["file"]):
             path = self._locate(scope, file)
-            documents, scope = read_documents(path), scope._replace(folder=os.path.dirname(path))
+            documents, scope = self._read(path), scope._replace(folder=os.path.dirname(path))
         for one in documents:
             yield from self._list_bases(path, one, name, scope, seen)
             yield path, inner(one, ["services", name])

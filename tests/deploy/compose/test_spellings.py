@@ -13,7 +13,9 @@ from support.commands import ROOT
 from support.compose_files import Files
 
 from flotilla.client.secrets import make_placeholder
+from flotilla.compose import source
 from flotilla.compose.documents import parse_documents
+from flotilla.compose.program import Compose
 from flotilla.deploy.errors import RefusedError
 from flotilla.deploy.sources import Sources
 
@@ -32,6 +34,7 @@ SPELLINGS = {
     "colon before a bracket": f"x-a: [rclone, sync, /data, remote:]\n{PLAIN}".encode(),
     "tab, and colon before a bracket": f"x-a: [sync, remote:]\t# nightly\n{PLAIN}".encode(),
     "tab before a line's comment": f"# one\n\t# two\n{PLAIN}".encode(),
+    "escaped apostrophe": f"x-a: \"echo \\'a\\'\"\n{PLAIN}".encode(),
     "nothing included": f"include: null\n{PLAIN}".encode(),
     "unknown tag": f"x-a: [!!own 1, <<]\n{PLAIN}".encode(),
     "variable in include": b"name: store\ninclude: ['${PART:-part}.yaml']",
@@ -163,3 +166,13 @@ def test_what_is_reset_brings_in_no_file(files: Files, text: str) -> None:
     assert write(files, text.encode()).read_compose().source.commands("web") == {"command": SERVICE["command"]}
     with pytest.raises(RefusedError, match=r"gone\.yaml: no such file"):
         write(files, text.replace("!reset", "!override").encode()).read_compose()
+
+
+def test_a_file_that_many_services_extend_is_found_and_read_once(files: Files, monkeypatch: pytest.MonkeyPatch) -> None:
+    asked, read, filled, read_documents = [], [], Compose.filled, source.read_documents
+    monkeypatch.setattr(Compose, "filled", lambda own, texts, *more: asked.extend(texts) or filled(own, texts, *more))
+    monkeypatch.setattr(source, "read_documents", lambda path: read.append(path) or read_documents(path))
+    service = {"extends": {"file": "${PART:-part}.yaml", "service": "web"}}
+    config = write(files, json.dumps({"services": dict.fromkeys("abc", service)}).encode()).read_compose()
+    assert config.source.commands("c") == {"command": SERVICE["command"]}
+    assert (asked.count("${PART:-part}.yaml"), len(read)) == (1, 1)
