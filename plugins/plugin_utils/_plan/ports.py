@@ -21,7 +21,7 @@ _UFW_ENABLED = re.compile(r"^ENABLED=[\"']?yes", re.MULTILINE | re.IGNORECASE)
 
 @dataclasses.dataclass(frozen=True)
 class Link:
-    """A port of another host that a host has to reach.
+    """A port of another host that a host has to reach, or one of its own, which tells whether a service is there.
 
     :ivar protocol: "tcp" or "udp"
     :ivar is_tried: false for a port that cannot answer a probe, such as that of a running WireGuard
@@ -109,6 +109,13 @@ def _choose_listeners(host: Host, tried: t.Iterable[tuple[str, int]]) -> list[di
     ]
 
 
+def _find_own_links(host: Host, tried: t.Iterable[tuple[str, int]]) -> list[Link]:
+    """Return those of a host's ports that others try at a service, which may have ended by then."""
+    at = listen_address(host, "etcd_address")
+    held = (port for protocol, port in sorted(tried) if protocol == "tcp" and _is_held(host, port, at))
+    return [Link(host.name, "tcp", at, port) for port in held]
+
+
 def plan_probes(parts: t.Mapping[str, Roles], cluster: Cluster) -> dict[str, Probe]:
     """Return each host's part in the test of all ports that the play's roles need between its hosts.
 
@@ -124,6 +131,8 @@ def plan_probes(parts: t.Mapping[str, Roles], cluster: Cluster) -> dict[str, Pro
     tried: dict[str, set[tuple[str, int]]] = {name: set() for name in parts}
     for link in (link for own in links.values() for link in own if link.is_tried):
         tried[link.host].add((link.protocol, link.port))
+    for name, own in links.items():
+        own += _find_own_links(cluster.hosts[name], tried[name])
     return {
         name: Probe(
             listen=_choose_listeners(cluster.hosts[name], tried[name]),
@@ -228,6 +237,9 @@ def plan_ports(
                 by_target.setdefault(link.host, {}).setdefault(name, []).append((link, outcome))
     problems = []
     for target, results in sorted(by_target.items()):
-        failed = {name: own for name, own in results.items() if any(one.get("error") for _link, one in own)}
+        # A service that its own host does not reach either is down, and the play may be what brings it back.
+        down = {(link.protocol, link.port) for link, outcome in results.pop(target, ()) if outcome["error"]}
+        up = {name: [one for one in own if (one[0].protocol, one[0].port) not in down] for name, own in results.items()}
+        failed = {name: own for name, own in up.items() if any(one.get("error") for _link, one in own)}
         problems += [_describe_closed(cluster.hosts[target], cluster, failed)] if failed else []
     return PortsPlan(problems)

@@ -88,6 +88,27 @@ def refusal(closed: t.Collection[int], seen: t.Mapping[str, t.Any] | None = None
     return [line.strip() for problem in problems for line in problem.splitlines()]
 
 
+def judge_running_member(refused: t.Mapping[str, t.Collection[int]]) -> list[str]:
+    """Return the problems when core-02's etcd was seen listening, and these of its ports refuse these hosts."""
+    hosts = cluster(host(1), host(2, {"listening": listening("etcd", "192.0.2.12", 2379, 2380)}))
+    found, gathered = probes(hosts), {}
+    for name, own in found.items():
+        closed = [one["address"] == "192.0.2.12" and one["port"] in refused.get(name, ()) for one in own.targets]
+        outcomes = [{"source": "10.0.0.1", "error": "Connection refused" * one} for one in closed]
+        gathered[name] = {"__bootstrap_tried": {"outcomes": outcomes}}
+    links = {name: [dataclasses.asdict(link) for link in own.links] for name, own in found.items()}
+    return ports.plan_ports(hosts.hosts["core-01"], hosts, Memory(), links, gathered).problems
+
+
+def test_a_member_that_crashes_after_it_was_seen_listening_is_not_taken_for_a_firewall():
+    assert judge_running_member({"core-01": [2379, 2380], "core-02": [2379, 2380]}) == []
+
+
+def test_a_port_that_only_other_hosts_miss_is_closed():
+    (problem,) = judge_running_member({"core-01": [2379, 2380], "core-02": [2379]})
+    assert ("port 2380: Connection refused (from core-01)" in problem, "2379" in problem) == (True, False)
+
+
 def test_open_ports_are_no_problem():
     assert refusal([]) == []
 
