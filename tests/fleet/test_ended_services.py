@@ -164,9 +164,9 @@ def await_record(shop, unit=SEED, letters="a"):
 
 
 def move(shop, machine, is_well):
-    """Move the volume. The command ends with 1 if a replica is down afterwards, as a failed seed still is."""
-    status, said = shop("volume", "move", "shop_data", machine)
-    assert (status, f"is on {machine}" in said) == (int(not is_well), True), said
+    """Move the volume. A seed that had failed is named, and is no failure of the move."""
+    said = shop.ok("volume", "move", "shop_data", machine)
+    assert ("had failed before, and stays so" in said, f"is on {machine}" in said) == (not is_well, True), said
 
 
 @pytest.mark.parametrize(("kind", "is_well"), [("network_mode", True), ("pid", False), ("ipc", True)])
@@ -177,7 +177,7 @@ def test_it_does_not_start_with_the_service_whose_namespace_it_shares(shop: Shop
     assert shop.starts(SEED) == 1
     move(shop, "core-b", is_well)
     shop.ok("backup")
-    await_seed(shop, "exited" if is_well else "failed", "b")
+    await_seed(shop, "exited" if is_well else "failed-earlier", "b")
     assert (shop.starts(DB), shop.starts(SEED)) == (5, 1)
 
 
@@ -222,11 +222,11 @@ def test_it_stays_failed_through_a_move_and_the_loss_of_its_machine_until_it_is_
     deploy_and_end(shop, is_well=False)
     shop.ok("backup")
     move(shop, "core-b", is_well=False)
-    await_seed(shop, "failed", "b")
+    await_seed(shop, "failed-earlier", "b")
     shop.cluster.run(shop.cluster.machines[1].die())
     wait("the loss", SECONDS, lambda: "machine away" in shop.ok("volume", "ls"), pause=0.1)
     assert "seed has ended, and stays so" in shop.ok("restore", "--yes", "--machine=core-c")
-    await_seed(shop, "failed", "c")
+    await_seed(shop, "failed-earlier", "c")
     assert shop.starts(SEED) == 1
     restart(shop, shop.cluster.machines[2])
     await_record(shop, letters="")
@@ -234,14 +234,30 @@ def test_it_stays_failed_through_a_move_and_the_loss_of_its_machine_until_it_is_
     await_seed(shop, "running")
 
 
+def test_a_machine_is_drained_and_used_again_beside_one_that_has_failed(shop: Shop):
+    """As reboot.yml does it."""
+    deploy_and_end(shop, is_well=False)
+    await_record(shop)
+    shop("drain", "--keep-volumes", "core-a")  # it ends with 1, as the database is down meanwhile
+    shop.ok("undrain", "core-a")
+    assert (DB in shop.cluster.running(), shop.starts(SEED)) == (True, 1)
+
+
 def test_one_that_has_failed_leaves_a_drained_machine_although_it_starts_first(shop: Shop):
     shop.up(1, "seed: {image: seed, restart: 'no', deploy: {update_config: {order: start-first}}}")
     (machine,) = (one for one in shop.cluster.machines if SEED in one.systemd.active)
     shop.cluster.call(lambda: machine.systemd.end(SEED, is_well=False))
     await_record(shop, letters=machine.id[0])
-    shop("drain", f"core-{machine.id[0]}")  # it ends with 1, as the seed is still failed
-    wait("its leave", SECONDS, lambda: (machine.id, SEED) not in read_image(shop).states, pause=0.05)
+    assert "is drained" in shop.ok("drain", f"core-{machine.id[0]}")
     assert shop.starts(SEED) == 1
+
+
+def test_a_move_fails_if_a_replica_fails_on_its_new_machine(shop: Shop, monkeypatch):
+    deploy(shop)
+    monkeypatch.setattr(
+        shop.cluster.machines[1].systemd, "_fails", lambda text: "Description=Service shop-seed" in text
+    )
+    assert "not all of its replicas are up" in shop.refused("volume", "move", "shop_data", "core-b")
 
 
 def test_one_that_a_stop_has_to_kill_has_not_ended(shop: Shop, monkeypatch):

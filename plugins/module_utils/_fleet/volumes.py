@@ -87,7 +87,9 @@ def _await_units(client: FleetClient, names: t.Collection[str], pause: t.Callabl
     while True:
         units, states = client.units_named(set(names)), client.states_named(set(names))
         steps = {
-            name: progress(Goal(name, unit.desired_state), unit, [one for one in states if one.name == name])
+            name: progress(
+                Goal(name, unit.desired_state, only_moves=True), unit, [one for one in states if one.name == name]
+            )
             for name, unit in units.items()
             if unit.desired_state != "inactive"
         }

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from .file import Requirements, runs_once
-from .records import BUILT, CANNOT, HAS_RUN, Machine, Unit, UnitState
+from .records import BUILT, CANNOT, FAILED_EARLIER, HAS_RUN, Machine, Unit, UnitState
 
 UP = "up"
 STARTING = "starting"
@@ -61,6 +61,7 @@ class Goal(NamedTuple):
     ``stops``: it was launched, so that loaded means to stop it, whatever its file is like. ``digest``: that of a
     Quadlet with its parts ("": any). ``machine``: the only one that counts of a global unit's ("": all).
     ``replica``: what sentences call it, for people who know only applications ("": they speak of the unit).
+    ``only_moves``: nobody has asked for its start, so a replica that had failed before may stay so.
     """
 
     name: str
@@ -70,6 +71,7 @@ class Goal(NamedTuple):
     digest: str = ""
     machine: str = ""
     replica: str = ""
+    only_moves: bool = False
 
     @property
     def subject(self) -> str:
@@ -216,6 +218,8 @@ def _launched(goal: Goal, unit: Unit, state: UnitState) -> Progress:
     stands, detail = _standing(state), "" if goal.replica else f" ({goal.describe(state)})"
     if stands == UP:
         return Progress(DONE, reached=True)
+    if stands == FAILED and goal.only_moves and state.sub == FAILED_EARLIER:
+        return Progress(ENDED, f"{goal.title} had failed before, and stays so: see 'flotilla start'", reached=True)
     if stands == FAILED:
         return Progress(FAILED, f"{goal.title} failed{detail}", reached=True)
     if stands == LOOPING:

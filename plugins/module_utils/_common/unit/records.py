@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 
 HAS_RUN = "has run to completion"
 """The reason that fleet gives for a unit which it does not start again."""
+FAILED_EARLIER = "failed-earlier"
+"""The substate of a replica that its machine does not start, as it had failed before with ``restart: "no"``."""
 KEPT = "stays on machine "
 """Beginning of the reason for a replica that should leave its machine, and has data there that have not moved."""
 MOVING = "waits until its volumes have moved"

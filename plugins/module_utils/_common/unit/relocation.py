@@ -109,7 +109,7 @@ def judge(
     """
     if unit is None and not states:
         return Progress(DONE)
-    goal = Goal((unit or states[0]).name, "launched", replica=replica)
+    goal = Goal((unit or states[0]).name, "launched", replica=replica, only_moves=True)
     if unit is not None and unit.reason.startswith(KEPT):
         return Progress(STUCK, f"{goal.title} {unit.reason}", machine=unit.machine_id)
     step = _running(goal, unit, states, machines)

@@ -143,7 +143,8 @@ def _tell_plan(plan: MovePlan, status: VolumeStatus) -> None:
 def _await_units(context: Context, names: Sequence[str]) -> None:
     """Return once those of these units that are to run are up. Raises CtlError."""
     units = (one for one in context.session.client.units_named(set(names)).values() if one.desired_state != "inactive")
-    await_goals(context, [Goal(one.name, one.desired_state, replica=name_in_cluster(one)) for one in units])
+    goals = [Goal(one.name, one.desired_state, replica=name_in_cluster(one), only_moves=True) for one in units]
+    await_goals(context, goals)
 
 
 def move_command(context: Context) -> int:

@@ -13,6 +13,7 @@ from contextlib import asynccontextmanager, contextmanager, suppress
 
 from ... import etcd as e
 from ...common.unit.progress import has_failed
+from ...common.unit.records import FAILED_EARLIER
 from ..cluster.model import Assignment, UnitState, encode_state
 from ..cluster.presence import Lease
 from ..host.systemd import ActiveState, Systemd, SystemdError
@@ -35,7 +36,7 @@ BUSY = ("activating", "reloading")
 UNUSABLE = ("bad-setting", "error", "masked")  # load states of units that systemd does not start
 AT_REST = ActiveState("loaded", "inactive", "dead")
 EXITED = ActiveState("loaded", "active", "exited")
-FAILED = ActiveState("loaded", "failed", "failed")
+FAILED = ActiveState("loaded", "failed", FAILED_EARLIER)
 
 
 class NotUpError(SystemdError):
