@@ -149,11 +149,12 @@ def _tree(item: Item) -> tuple[list[dict[str, t.Any]], dict[str, str]]:
     spec = TreeSpec(
         item["root"], {path: str(text).encode() for path, text in files.items()}, item.get("link", "current")
     )
+    version = spec.version  # a hash of all files
     written = [
-        {"path": f"{spec.root}/{spec.version}/{path}", "content": text.decode(), "permissions": "0644"}
+        {"path": f"{spec.root}/{version}/{path}", "content": text.decode(), "permissions": "0644"}
         for path, text in spec.files.items()
     ]
-    return written, {"path": spec.link_path, "target": spec.version}
+    return written, {"path": spec.link_path, "target": version}
 
 
 def _units(service: Item) -> list[dict[str, t.Any]]:
