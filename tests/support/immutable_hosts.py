@@ -7,11 +7,10 @@
 import contextlib
 import itertools
 import time
-import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
-from support.lab import Lab
+from support.lab import Lab, get
 from support.peers import Application
 from support.sick_machines import free_address, requesting
 from support.wait import wait
@@ -32,8 +31,7 @@ def deploy(lab: Lab, folder: Path) -> Application:
 @contextlib.contextmanager
 def no_request_fails(lab: Lab) -> Iterator[None]:
     def ask() -> bool:
-        with urllib.request.urlopen(f"http://{free_address(lab)}/", timeout=10) as answer:
-            return bool(answer.read() == b"shop\n")
+        return get(free_address(lab), 80, seconds=10) == "shop\n"
 
     wait("the site", 60, ask)
     with requesting(ask) as requests:

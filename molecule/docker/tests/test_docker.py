@@ -6,12 +6,12 @@
 import importlib.util
 import json
 import socket
-import urllib.request
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from support.cluster_access import SECONDS, Files, Machine, ask, fetch
+from support.http_client import page
 
 HERE = Path(__file__).resolve().parent
 IMAGE, GREETING = "flotilla/busybox:1", "molecule/greeting:1"
@@ -92,7 +92,7 @@ def test_another_authoritys_certificate_and_a_servers_open_nothing(
 
 def test_http_without_tls_gets_nothing(machines: list[Machine]) -> None:
     with pytest.raises(OSError, match="400"):
-        urllib.request.urlopen(f"http://{machines[0].address}:2376/version", timeout=SECONDS)
+        page(machines[0].address, 2376, "/version", SECONDS)
 
 
 def reach(source: Machine, target: Machine) -> dict[int, str]:
