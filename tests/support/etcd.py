@@ -7,11 +7,11 @@ import os
 import random
 import socket
 import subprocess
-import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from ansible_collections.flotilla.cluster.extensions.fixtures import get
 
 from support import debian
 from support.wait import wait
@@ -72,8 +72,7 @@ class EtcdProcess:
     def _is_healthy(self) -> bool:
         if self.process is None or self.process.poll() is not None:
             pytest.fail(f"etcd has ended: {(self.directory / 'log').read_text()[-2000:]}")
-        with urllib.request.urlopen(self.url + "/health", timeout=10) as answer:
-            return b'"true"' in answer.read()
+        return '"true"' in get("127.0.0.1", self.client, "/health", 10)
 
     def kill(self) -> None:
         """As power loss; the data directory stays."""
