@@ -147,7 +147,8 @@ def clear_beside(folder: Path, members: Iterable[str]) -> None:
     files = [name for name in names if not (folder / name).is_symlink() and (folder / name).is_file()]
     archive = Archive(names, files, [name for name in files if _is_sqlite(folder / name)])
     parents, logs = [""], []
-    for parent in parents:
+    while parents:
+        parent = parents.pop()
         for entry in list(os.scandir(folder / parent)):
             name, is_folder = posixpath.join(parent, entry.name), entry.is_dir(follow_symlinks=False)
             if archive.is_stale(name):
