@@ -8,6 +8,7 @@ import json
 from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from dataclasses import replace
 
 import pytest
 from release_cluster import SECONDS, Task
@@ -17,6 +18,7 @@ from support.wait import wait
 from flotilla.cli.fleetctl.main import main as fleetctl
 from flotilla.cli.flotilla.context import Context
 from flotilla.cli.flotilla.web import Upstream
+from flotilla.common.protection import Backup, SavedVolume
 from flotilla.common.volumes import MoveRequest, Volume
 from flotilla.fleetd.agent import agent
 from flotilla.fleetd.volumes import store
@@ -258,3 +260,10 @@ def test_a_unit_waits_for_a_dead_machine_until_its_volumes_are_given_up(shop: Sh
     assert runs_on(shop).replace("a", "") == ""
     shop.ok("volume", "rm", "--yes", "shop_data", "shop_db_logs")
     wait("the unit", SECONDS, lambda: runs_on(shop).replace("a", ""), pause=0.05)
+
+
+def test_a_volume_that_is_recorded_with_data_keeps_its_first_backup_through_a_move() -> None:
+    record = store.merge_record(None, Volume("shop_data", "a", used=True))
+    backup = Backup(1, volumes=(SavedVolume(record.name, record.machine, record.id),))
+    assert backup.has(replace(record, machine="b"))
+    assert not backup.has(store.merge_record(None, Volume("shop_data", "a", used=True)))

@@ -99,6 +99,8 @@ def merge_record(known: Volume | None, volume: Volume) -> Volume:
         used=volume.used,
         size=volume.size,
         kept_until=volume.kept_until,
+        # Backups know a volume by it after a move. One without data gets it when it is first marked.
+        id=secrets.token_hex(8) if volume.used and not volume.copy_of else "",
         copy_of=volume.copy_of,
         label=volume.label,
         disposable=volume.disposable,
