@@ -16,6 +16,7 @@ from shop import Shop
 from support.wait import wait
 
 from flotilla.cli.fleetctl.main import main as fleetctl
+from flotilla.cli.flotilla import volumes
 from flotilla.cli.flotilla.context import Context
 from flotilla.cli.flotilla.web import Upstream
 from flotilla.common.protection import Backup, SavedVolume
@@ -114,6 +115,9 @@ def test_all_volumes_of_a_unit_move_and_the_old_copies_go_at_their_time(
     monkeypatch.setattr(store, "OLD_COPY_SECONDS", 2)
     said = shop.ok("volume", "move", "shop_data", "core-c", "--dry-run")
     assert ("shop_db_logs" in said, "up to 2 s" in said, runs_on(shop)) == (True, True, "a")
+    # a played copy takes no time, and the command measures only a pause that it has seen
+    shop.cluster.held.add(("c", "receive", True))
+    monkeypatch.setattr(volumes, "tell", lambda text: "Stopping" in text and shop.cluster.held.clear())
     assert "shop_data is on core-c, after a pause of" in shop.ok("volume", "move", "shop_data", "core-c")
     assert runs_on(shop) == "c"
     wait("no leftovers", SECONDS, lambda: not any(one.leftovers for one in records(shop).values()), pause=0.05)
