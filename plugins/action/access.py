@@ -16,9 +16,9 @@ from ..plugin_utils import _gitignore
 from ..plugin_utils._application import ClusterAction, Values
 
 # isort: split
-from ...src.flotilla.client.access import ALL, DEPLOY, ROLES, AccessList, Key, Limits
 from ...src.flotilla.client.applications import Cluster
-from ...src.flotilla.client.errors import CtlError
+from ...src.flotilla.messages.access import ALL, DEPLOY, ROLES, AccessList, Key, Limits
+from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.plan.access.limits import parse_limits
 
 _KEY = {

@@ -11,10 +11,10 @@ from ..plugin_utils._application import ApplicationAction, Values, describe_rele
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
-from ...src.flotilla.client.errors import CtlError
-from ...src.flotilla.client.secrets import SecretChange
 from ...src.flotilla.deploy import operations
 from ...src.flotilla.deploy.apply import Options
+from ...src.flotilla.messages.errors import CtlError
+from ...src.flotilla.messages.secrets import SecretChange
 
 
 def _read_change(asked: Values) -> SecretChange:

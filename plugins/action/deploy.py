@@ -17,9 +17,7 @@ from ..plugin_utils import _package  # noqa: F401  # pylint: disable=unused-impo
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
-from ...src.flotilla.client.errors import CtlError, UnreachableError
 from ...src.flotilla.common import codec
-from ...src.flotilla.common.releases import Clone
 from ...src.flotilla.common.unit.file import serialize
 from ...src.flotilla.deploy import operations
 from ...src.flotilla.deploy.application import Application
@@ -27,6 +25,8 @@ from ...src.flotilla.deploy.apply import Options, Outcome, apply
 from ...src.flotilla.deploy.follow import Observer
 from ...src.flotilla.deploy.reachability import Verdict, list_advice
 from ...src.flotilla.deploy.sources import Sources
+from ...src.flotilla.messages.errors import CtlError, UnreachableError
+from ...src.flotilla.messages.releases import Clone
 from ...src.flotilla.plan.release import ReleasePlan, differs
 from ...src.flotilla.plan.render.replica import build_spec
 from ...src.flotilla.spec.deployment import Deployment

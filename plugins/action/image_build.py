@@ -17,7 +17,7 @@ from ansible.plugins.action import ActionBase
 from ..plugin_utils._build import build_on_host, run_on_host
 
 # isort: split
-from ...src.flotilla.client.errors import CtlError
+from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.spec.deployment import Build
 
 ARGUMENTS: dict[str, dict[str, t.Any]] = {

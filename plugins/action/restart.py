@@ -13,9 +13,9 @@ from ..plugin_utils._application import ApplicationAction, Values
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
-from ...src.flotilla.client.service_names import choose_services, name_replica
 from ...src.flotilla.deploy.apply import Options
 from ...src.flotilla.deploy.replicas import Replicas, poll_goals
+from ...src.flotilla.messages.service_names import choose_services, name_replica
 
 
 class ActionModule(ApplicationAction):

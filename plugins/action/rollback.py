@@ -11,11 +11,11 @@ from ..plugin_utils._application import ApplicationAction, Values, describe_rele
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
-from ...src.flotilla.client.errors import CtlError
-from ...src.flotilla.client.service_names import require_application
 from ...src.flotilla.deploy import operations
 from ...src.flotilla.deploy.apply import Options
 from ...src.flotilla.deploy.follow import Observer
+from ...src.flotilla.messages.errors import CtlError
+from ...src.flotilla.messages.service_names import require_application
 
 
 class _Agreeing(Observer):

@@ -76,27 +76,3 @@ backups:
       elements: str
       sample: [shop_data, shop_uploads]
 """
-
-from ansible.module_utils.basic import AnsibleModule
-
-from ..module_utils._fleet.backups import back_up
-from ..module_utils._fleet.client import FLEET_ARGUMENTS
-from ..module_utils._http import answer
-
-
-def main() -> None:
-    module = AnsibleModule(
-        argument_spec={
-            **FLEET_ARGUMENTS,
-            "application": {"type": "str", "required": True},
-            "max_age": {"type": "float", "default": 600.0},
-            "verify": {"type": "bool", "default": False},
-            "timeout": {"type": "float", "default": 3600.0},
-        },
-        supports_check_mode=True,
-    )
-    answer(module, lambda: back_up(module.params, module.check_mode))
-
-
-if __name__ == "__main__":
-    main()

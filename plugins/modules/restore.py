@@ -20,7 +20,7 @@ options:
     type: str
     required: true
   time:
-    description: Take the newest backup until this time, in ISO 8601. Without a zone, that of the task's host applies.
+    description: Take the newest backup until this time, in ISO 8601. Without a zone, that of the controller applies.
     type: str
   source:
     description:
@@ -73,28 +73,3 @@ time:
   type: str
   sample: "2026-12-20T03:30:00+00:00"
 """
-
-from ansible.module_utils.basic import AnsibleModule
-
-from ..module_utils._fleet.backups import restore
-from ..module_utils._fleet.client import FLEET_ARGUMENTS
-from ..module_utils._http import answer
-
-
-def main() -> None:
-    module = AnsibleModule(
-        argument_spec={
-            **FLEET_ARGUMENTS,
-            "application": {"type": "str", "required": True},
-            "time": {"type": "str"},
-            "source": {"type": "str", "default": ""},
-            "volumes": {"type": "list", "elements": "str", "default": []},
-            "timeout": {"type": "float", "default": 3600.0},
-        },
-        supports_check_mode=True,
-    )
-    answer(module, lambda: restore(module.params, module.check_mode))
-
-
-if __name__ == "__main__":
-    main()

@@ -86,30 +86,3 @@ units:
   elements: str
   sample: [shop-db@1.service]
 """
-
-from ansible.module_utils.basic import AnsibleModule
-
-from ..module_utils._fleet.client import FLEET_ARGUMENTS
-from ..module_utils._fleet.volumes import carry_out
-from ..module_utils._http import answer
-
-
-def main() -> None:
-    module = AnsibleModule(
-        argument_spec={
-            **FLEET_ARGUMENTS,
-            "name": {"type": "str", "required": True},
-            "machine": {"type": "str"},
-            "source": {"type": "str", "default": ""},
-            "copy_of": {"type": "str"},
-            "state": {"type": "str", "choices": ["present", "absent"], "default": "present"},
-            "timeout": {"type": "float", "default": 3600.0},
-        },
-        required_by={"copy_of": "machine"},
-        supports_check_mode=True,
-    )
-    answer(module, lambda: carry_out(module.params, module.check_mode))
-
-
-if __name__ == "__main__":
-    main()

@@ -136,24 +136,3 @@ volumes:
       type: str
       sample: ""
 """
-
-from ansible.module_utils.basic import AnsibleModule
-
-from ..module_utils._fleet.client import FLEET_ARGUMENTS, RETRY_ARGUMENTS
-from ..module_utils._fleet.volumes import read_volumes
-from ..module_utils._http import answer
-
-
-def main() -> None:
-    spec = {
-        **FLEET_ARGUMENTS,
-        **RETRY_ARGUMENTS,
-        "application": {"type": "str"},
-        "refresh": {"type": "bool", "default": False},
-    }
-    module = AnsibleModule(argument_spec=spec, supports_check_mode=True)
-    answer(module, lambda: read_volumes(module.params))
-
-
-if __name__ == "__main__":
-    main()

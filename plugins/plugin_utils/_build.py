@@ -11,9 +11,9 @@ import typing as t
 from . import _package  # noqa: F401  # pylint: disable=unused-import
 
 # isort: split
-from ...src.flotilla.client.errors import CtlError
 from ...src.flotilla.compose.context import pack
 from ...src.flotilla.deploy.build import build_script, note_script
+from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.spec.deployment import Build
 
 

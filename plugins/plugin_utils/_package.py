@@ -13,6 +13,6 @@ _COLLECTION = __name__.rsplit(".", 3)[0]
 _LINK = os.path.join(os.path.dirname(__file__), "../../src/flotilla/common")
 
 # ansible-galaxy drops that link when it installs from a relative path
-if not os.path.isfile(os.path.join(_LINK, "releases.py")):
+if not os.path.isfile(os.path.join(_LINK, "codec.py")):
     _common = importlib.import_module(f"{_COLLECTION}.plugins.module_utils._common")
     sys.modules.setdefault(f"{_COLLECTION}.src.flotilla.common", _common)

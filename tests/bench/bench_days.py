@@ -28,7 +28,7 @@ from support.lab import PROGRAMS, Lab
 from support.on_one_host import Project, script
 from support.wait import wait
 
-from flotilla.client.overview import SLOT_SECONDS, SLOTS, Usage
+from flotilla.messages.overview import SLOT_SECONDS, SLOTS, Usage
 from flotilla.supervisor.daemon import LASTING
 
 IDLE = "while :; do sleep 1000 & wait; done"

@@ -34,8 +34,8 @@ from meter import (
 sys.path.insert(0, str(ROOT / "src"))
 
 from flotilla.client.api import Client, Endpoint
-from flotilla.client.errors import CtlError
 from flotilla.common.unit.file import parse_unit
+from flotilla.messages.errors import CtlError
 
 CLUSTER = "bf"
 #: Seconds that upstream's fleet 1.0 took on hosts of this kind, by time to live.

@@ -23,8 +23,8 @@ sys.path.insert(0, str(ROOT / "src"))
 
 from support import upstream
 
-from flotilla.client.errors import CtlError
 from flotilla.common.unit.file import parse_unit
+from flotilla.messages.errors import CtlError
 
 CLUSTER = "bfl"
 OURS, UPSTREAM = "ours", "upstream"

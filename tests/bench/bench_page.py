@@ -32,7 +32,7 @@ from support.etcd import EtcdProcess  # noqa: E402
 from flotilla.etcd import Etcd  # noqa: E402
 from flotilla.fleetd.api.app import make_app, make_runner  # noqa: E402
 from flotilla.fleetd.api.registry import Registry  # noqa: E402
-from flotilla.fleetd.cluster.keys import Keys  # noqa: E402
+from flotilla.store.keys import Keys  # noqa: E402
 
 KEYS = Keys("/page/")
 LIVE = "document.querySelector('body[data-live]')"

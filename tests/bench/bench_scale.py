@@ -28,18 +28,10 @@ from support.etcd import EtcdProcess  # noqa: E402
 from flotilla.common.unit.file import parse_unit  # noqa: E402
 from flotilla.etcd import MAX_TXN_OPS, Etcd, op_put  # noqa: E402
 from flotilla.fleetd.api.registry import Registry  # noqa: E402
-from flotilla.fleetd.cluster.keys import Keys  # noqa: E402
-from flotilla.fleetd.cluster.model import (  # noqa: E402
-    Machine,
-    Unit,
-    UnitState,
-    decode_assignment,
-    encode_machine,
-    encode_state,
-    encode_unit,
-)
-from flotilla.fleetd.engine.engine import Engine  # noqa: E402
-from flotilla.fleetd.runtime.state_files import StateFiles  # noqa: E402
+from flotilla.fleetd.leader.loop import LeaderLoop  # noqa: E402
+from flotilla.runtime.state_files import StateFiles  # noqa: E402
+from flotilla.store.keys import Keys  # noqa: E402
+from flotilla.store.model import Machine, Unit, UnitState, decode_assignment, encode_machine, encode_state, encode_unit  # noqa: E402
 
 UNIT = """[Unit]
 Description=one of many
@@ -104,7 +96,7 @@ async def measure(url: str, machines: int, units: int, directory: Path, etcd_pid
     simulator = Machines(simulator_etcd, keys)
     start = (await writer.range(keys.leader)).revision + 1
     tasks = [asyncio.create_task(simulator.run(start))]
-    engine = Engine(engine_etcd, keys, ids[0], 30, StateFiles(directory), grace=10)
+    engine = LeaderLoop(engine_etcd, keys, ids[0], 30, StateFiles(directory), grace=10)
     used, etcd_used, began = resource.getrusage(resource.RUSAGE_SELF), cpu(etcd_pid), time.monotonic()
     requests = engine_etcd.cluster.requests
     tasks.append(asyncio.create_task(engine.run()))

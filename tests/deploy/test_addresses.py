@@ -11,14 +11,14 @@ import pytest
 from support.planning import service_plan
 
 from flotilla.client.applications import Cluster
-from flotilla.client.errors import UnreachableError
-from flotilla.common import connections as c
-from flotilla.common.connections import Attempt, Firewall, Result
-from flotilla.common.machine_calls import Connect, IdentifyFirewall
-from flotilla.common.machine_requests import MachineReport, MachineRequest
 from flotilla.common.network import ApplicationNetwork, Route, RouteOptions
-from flotilla.common.releases import Application, ClusterMachine, ClusterState, Release, ReleaseStatus
 from flotilla.deploy.reachability import Verdict, list_untried, try_addresses
+from flotilla.messages import connections as c
+from flotilla.messages.connections import Attempt, Firewall, Result
+from flotilla.messages.errors import UnreachableError
+from flotilla.messages.machine_calls import Connect, IdentifyFirewall
+from flotilla.messages.machine_requests import MachineReport, MachineRequest
+from flotilla.messages.releases import Application, ClusterMachine, ClusterState, Release, ReleaseStatus
 
 PORT = Route("ports", 81, "web", "web", 8000, mode="tcp", is_forwarded=True)
 SITE = Route("sites", 80, "web", "web", 8000, host="shop.example")

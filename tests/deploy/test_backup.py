@@ -11,8 +11,8 @@ import pytest
 from support.compose_files import Files
 from support.planning import Planned, after, report
 
-from flotilla.common.data_calls import ListBackups
-from flotilla.common.volumes import Volume
+from flotilla.messages.data_calls import ListBackups
+from flotilla.messages.volumes import Volume
 from flotilla.plan.backups import choose_method
 from flotilla.spec.deployment import Deployment
 

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from flotilla.client.errors import CtlError
-from flotilla.common.image_names import format_build_tag
 from flotilla.compose import context
 from flotilla.deploy.build_guard import copy_archive
+from flotilla.messages.errors import CtlError
+from flotilla.messages.image_names import format_build_tag
 from flotilla.plan.access.builds import list_dockerfile_needs
 from flotilla.spec.deployment import Build
 

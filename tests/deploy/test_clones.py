@@ -11,9 +11,9 @@ import pytest
 from support.compose_files import Files
 from support.planning import StillCluster
 
-from flotilla.common.releases import Clone
 from flotilla.deploy.application import Application
 from flotilla.deploy.sources import Sources
+from flotilla.messages.releases import Clone
 from flotilla.plan import clones
 from flotilla.plan.data import with_data
 from flotilla.plan.errors import PlanError

@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from support.planning import Planned, after, service_plan
 
 from flotilla.common.network import NetworkSettings
-from flotilla.fleetd.cluster.services import Announcement
+from flotilla.store.services import Announcement
 from flotilla.supervisor.network import haproxy
 from flotilla.supervisor.network.view import View
 

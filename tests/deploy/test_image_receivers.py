@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from flotilla.common.releases import Application, ClusterMachine, ClusterState, ImagePin, StoredUnit
 from flotilla.deploy.images import choose_receivers
+from flotilla.messages.releases import Application, ClusterMachine, ClusterState, ImagePin, StoredUnit
 from flotilla.spec.deployment import Deployment
 from flotilla.spec.service import Constraints, Service
 

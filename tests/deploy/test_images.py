@@ -7,9 +7,9 @@ from dataclasses import replace
 
 import pytest
 
-from flotilla.common.image_names import kept_name
-from flotilla.common.machine_requests import Image
 from flotilla.deploy.images import resolve
+from flotilla.messages.image_names import kept_name
+from flotilla.messages.machine_requests import Image
 
 TAG = "shop/web:1"
 

@@ -10,12 +10,12 @@ from typing import Any, get_args
 
 import pytest
 
-from flotilla.client.access import AccessList, Key, Limits
-from flotilla.client.secrets import make_placeholder
 from flotilla.common.codec import annotations_of
 from flotilla.common.network import ApplicationNetwork, NetworkService, derive_lease_tag, names_for
-from flotilla.common.releases import Application, Clone, ClusterState, Release, StoredUnit
-from flotilla.common.volumes import Volume
+from flotilla.messages.access import AccessList, Key, Limits
+from flotilla.messages.releases import Application, Clone, ClusterState, Release, StoredUnit
+from flotilla.messages.secrets import make_placeholder
+from flotilla.messages.volumes import Volume
 from flotilla.plan import ownership
 from flotilla.plan.access import authorization, grants, needs
 from flotilla.plan.access.limits import share_limits

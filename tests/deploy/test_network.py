@@ -9,7 +9,6 @@ import pytest
 from support.create_body import create_body
 from support.planning import Planned, after, report, service_plan
 
-from flotilla.common.machine_calls import ProbeFirewall
 from flotilla.common.network import (
     SERVICE_NUMBERS,
     ApplicationNetwork,
@@ -19,8 +18,9 @@ from flotilla.common.network import (
     NetworkService,
     names_for,
 )
-from flotilla.common.releases import CREATE, REMOVE, UPDATE
 from flotilla.deploy.follow import network_errors
+from flotilla.messages.machine_calls import ProbeFirewall
+from flotilla.messages.releases import CREATE, REMOVE, UPDATE
 
 WEB: dict[str, t.Any] = {"name": "web", "image": "example/web:1"}
 DB: dict[str, t.Any] = {"name": "db", "image": "postgres:17"}

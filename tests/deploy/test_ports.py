@@ -10,7 +10,7 @@ import pytest
 from support.compose_files import Files
 from support.planning import Planned, after, report, service_plan
 
-from flotilla.common.machine_requests import Listener
+from flotilla.messages.machine_requests import Listener
 
 WEB = {"name": "web", "image": "x", "announce": [80]}
 RANGE = {"port": 9000, "target": 70, "count": 20, "mode": "tcp"}

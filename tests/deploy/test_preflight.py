@@ -7,8 +7,8 @@ import typing as t
 
 from support.planning import Planned, after, report, service_plan
 
-from flotilla.common.machine_calls import FindUnknownHosts
-from flotilla.common.machine_requests import ForeignContainer, Listener
+from flotilla.messages.machine_calls import FindUnknownHosts
+from flotilla.messages.machine_requests import ForeignContainer, Listener
 
 WEB = {"name": "web", "image": "example/web:1", "announce": 80}
 DB = {"name": "db", "image": "example/db:1", "volumes": ["data:/data"], "constraints": {"sticky": False}}

@@ -13,9 +13,9 @@ import pytest
 from support.planning import VERSION, StillCluster, after, as_dict, report, service_plan
 from write_docs import options_of
 
-from flotilla.common.machine_requests import ForeignContainer
 from flotilla.common.network import Route
 from flotilla.common.unit import file as _unit_file
+from flotilla.messages.machine_requests import ForeignContainer
 from flotilla.plan import ports
 from flotilla.plan.render import command_line as _command_line
 from flotilla.plan.render.replica import build_spec, render

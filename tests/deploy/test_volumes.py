@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 from support.planning import Planned, StillCluster, plan_sources, report, service_plan
 
-from flotilla.common.machine_calls import ListResources, RemoveContainers, StopContainers
-from flotilla.common.machine_requests import ForeignContainer, Listener
-from flotilla.common.volumes import Volume
 from flotilla.deploy.sources import Sources
+from flotilla.messages.machine_calls import ListResources, RemoveContainers, StopContainers
+from flotilla.messages.machine_requests import ForeignContainer, Listener
+from flotilla.messages.volumes import Volume
 from flotilla.plan.release import plan_rollback
 from flotilla.spec.request import Policy
 

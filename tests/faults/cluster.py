@@ -34,8 +34,8 @@ from support.wait import wait
 
 from flotilla.common.unit.file import parse_unit
 from flotilla.etcd import Compacted, Etcd, EtcdError
-from flotilla.fleetd.cluster.keys import Keys
-from flotilla.fleetd.engine.engine import BOOT_SECONDS
+from flotilla.fleetd.leader.loop import BOOT_SECONDS
+from flotilla.store.keys import Keys
 
 from . import oracle
 from .oracle import Change, Run, Wanted

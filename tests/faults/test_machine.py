@@ -15,7 +15,7 @@ from localhosts import guest
 from localhosts.system import write_file
 from support.wait import wait
 
-from flotilla.fleetd.engine.engine import takeover_limit
+from flotilla.fleetd.leader.loop import takeover_limit
 
 NO_RESTART = "run/systemd/system/fleet.service.d/no-restart.conf"
 

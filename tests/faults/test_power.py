@@ -11,7 +11,7 @@ from faults.oracle import Wanted, require
 from localhosts.system import write_file
 from support.wait import wait
 
-from flotilla.fleetd.engine.engine import BOOT_SECONDS
+from flotilla.fleetd.leader.loop import BOOT_SECONDS
 
 LATE = 10
 """Seconds after the start of etcd at which a host gets its address, or its disk."""

@@ -16,8 +16,8 @@ import pytest
 from api_pki import Pki
 from shop import Shop
 
-from flotilla.client.access_keys import read_key
 from flotilla.common import protocol
+from flotilla.messages.access_keys import read_key
 
 
 @functools.cache

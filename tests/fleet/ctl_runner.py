@@ -20,7 +20,7 @@ from flotilla.cli.fleetctl.main import main
 from flotilla.client import session as ctl_session
 from flotilla.common.unit.option import UnitOption
 from flotilla.common.unit.progress import GRACE, UNPLACED
-from flotilla.fleetd.cluster.model import Target, Unit, UnitState
+from flotilla.store.model import Target, Unit, UnitState
 
 F1, F2, F3 = (machine.id for machine in MACHINES)
 ROOT = Path(__file__).resolve().parents[2]

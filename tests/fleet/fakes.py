@@ -17,13 +17,13 @@ from flotilla.etcd import KV, Etcd, EtcdError, Json, RangeResult, TxnResult
 from flotilla.fleetd.agent.agent import Agent
 from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.cluster.cluster_guard import ClusterGuard
-from flotilla.fleetd.cluster.keys import Keys
-from flotilla.fleetd.cluster.model import Assignment, JobState, Machine, encode_assignment
-from flotilla.fleetd.cluster.presence import Lease, Presence
-from flotilla.fleetd.engine.engine import Engine
 from flotilla.fleetd.host.systemd import ActiveState, Ended, SystemdError
-from flotilla.fleetd.runtime.clock import now
-from flotilla.fleetd.runtime.state_files import StateFiles
+from flotilla.fleetd.leader.loop import LeaderLoop
+from flotilla.runtime.clock import now
+from flotilla.runtime.state_files import StateFiles
+from flotilla.store.keys import Keys
+from flotilla.store.model import Assignment, JobState, Machine, encode_assignment
+from flotilla.store.presence import Lease, Presence
 
 ME = "a" * 32
 SLEEP = "[Service]\nExecStart=/bin/sleep infinity\n"
@@ -326,7 +326,7 @@ class FakeMachine:
         self.systemd.on_state = self.agent.on_state
         self.systemd.on_reloaded = self.agent.on_reloaded
         self.systemd.on_job = self.agent.on_job
-        self.engine = Engine(self._as("engine"), self.keys, self.id, self.ttl, state_files, grace=1.0)
+        self.leader = LeaderLoop(self._as("engine"), self.keys, self.id, self.ttl, state_files, grace=1.0)
         machine = Machine(self.id, self.ip, self.metadata, self.boot, version="test")
         self.presence = Presence(
             self.etcd, self.keys, machine, self.ttl, state_files, self.agent.on_lease, self.agent.mend
@@ -341,7 +341,7 @@ class FakeMachine:
         jobs = (
             self.presence.run(),
             *self.agent.jobs(),
-            self.engine.run(),
+            self.leader.run(),
             self.cluster_guard.run(),
         )
         self.tasks = [asyncio.create_task(job) for job in jobs]
@@ -375,7 +375,7 @@ class FakeMachine:
 
     async def stop(self) -> None:
         with suppress(EtcdError):
-            await self.engine.resign()
+            await self.leader.resign()
         await self.crash()
 
 

@@ -20,8 +20,8 @@ from typing import Any
 from flotilla.etcd import KV, Compacted, EtcdError, Json, RangeResult, TxnResult, Unreachable, WatchEvent, prefix_end
 from flotilla.etcd.client import Cluster
 from flotilla.etcd.messages import INVALID, MAX_TXN_OPS
-from flotilla.fleetd.cluster.files import Cipher, FileStore
-from flotilla.fleetd.cluster.keys import Keys
+from flotilla.store.files import Cipher, FileStore
+from flotilla.store.keys import Keys
 
 _STEP = 0.25  # seconds between two looks for leases that are over; etcd has 0.5
 

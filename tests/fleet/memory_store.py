@@ -11,10 +11,10 @@ from unittest import mock
 from flotilla.common.unit.option import UnitOption
 from flotilla.etcd import EtcdError
 from flotilla.fleetd.api.registry import Event, UnitView
-from flotilla.fleetd.cluster.model import JobState, Machine, Target, Unit, UnitState
 from flotilla.fleetd.cluster.remote_exec import Answer, Request
-from flotilla.fleetd.engine.rebalance import Move
-from flotilla.fleetd.volumes.store import VolumeStore
+from flotilla.fleetd.data.volume_store import VolumeStore
+from flotilla.fleetd.leader.rebalance import Move
+from flotilla.store.model import JobState, Machine, Target, Unit, UnitState
 
 MACHINES = tuple(
     Machine(

@@ -20,10 +20,24 @@ from support.wait import wait
 
 from flotilla import __version__
 from flotilla.common import codec
-from flotilla.common import data_calls as data
-from flotilla.common.connections import ANSWERED, UFW, Firewall, Result
-from flotilla.common.image_names import is_kept_name, kept_name
-from flotilla.common.machine_calls import (
+from flotilla.common.network import ApplicationNetwork, NetworkReport, Peer
+from flotilla.etcd import op_put
+from flotilla.fleetd.api.app import make_app, make_runner
+from flotilla.fleetd.api.connections import TlsSite
+from flotilla.fleetd.api.registry import Registry
+from flotilla.fleetd.cluster.remote_exec import Answer, Request, ask_machine, machine_request
+from flotilla.fleetd.data.operations import Operations
+from flotilla.fleetd.data.upkeep import VolumeUpkeep
+from flotilla.fleetd.host.systemd import ActiveState
+from flotilla.fleetd.releases import images, rollout
+from flotilla.fleetd.releases.observe import FailureDetector
+from flotilla.fleetd.releases.store import ReleaseStore
+from flotilla.fleetd.streams.peers import Identity, Peers, Serve
+from flotilla.fleetd.streams.server import StreamServer
+from flotilla.messages import data_calls as data
+from flotilla.messages.connections import ANSWERED, UFW, Firewall, Result
+from flotilla.messages.image_names import is_kept_name, kept_name
+from flotilla.messages.machine_calls import (
     Connect,
     FetchImages,
     IdentifyFirewall,
@@ -37,7 +51,7 @@ from flotilla.common.machine_calls import (
     Resources,
     RunVolumeTasks,
 )
-from flotilla.common.machine_requests import (
+from flotilla.messages.machine_requests import (
     CHECK,
     DISCARD,
     DROP_SNAPSHOTS,
@@ -56,26 +70,12 @@ from flotilla.common.machine_requests import (
     VolumeReport,
     VolumeTask,
 )
-from flotilla.common.network import ApplicationNetwork, NetworkReport, Peer
-from flotilla.common.protection import Backup, BackupList, SavedVolume
-from flotilla.common.releases import Application, Release
-from flotilla.common.volumes import StoredSnapshot
-from flotilla.etcd import op_put
-from flotilla.fleetd.api.app import make_app, make_runner
-from flotilla.fleetd.api.connections import TlsSite
-from flotilla.fleetd.api.registry import Registry
-from flotilla.fleetd.cluster.files import Cipher, FileStore
-from flotilla.fleetd.cluster.model import UnitState, encode_record
-from flotilla.fleetd.cluster.remote_exec import Answer, Request, ask_machine, machine_request
-from flotilla.fleetd.host.systemd import ActiveState
-from flotilla.fleetd.protection.operations import Operations
-from flotilla.fleetd.releases import images, rollout
-from flotilla.fleetd.releases.observe import FailureDetector
-from flotilla.fleetd.releases.store import ReleaseStore
-from flotilla.fleetd.streams.link import Link, MachineCall
-from flotilla.fleetd.streams.peers import Identity, Peers, Serve
-from flotilla.fleetd.streams.server import StreamServer
-from flotilla.fleetd.volumes.upkeep import VolumeUpkeep
+from flotilla.messages.protection import Backup, BackupList, SavedVolume
+from flotilla.messages.releases import Application, Release
+from flotilla.messages.volumes import StoredSnapshot
+from flotilla.runtime.link import Link, MachineCall
+from flotilla.store.files import Cipher, FileStore
+from flotilla.store.model import UnitState, encode_record
 
 T = TypeVar("T")
 SECONDS = 60
@@ -163,10 +163,10 @@ class ReleaseCluster:
         files = FileStore(machine.etcd, machine.keys, self._cipher)
         machine.agent.files.store = files
         machine.presence.machine = replace(machine.presence.machine, name=f"core-{machine.id[0]}", version=__version__)
-        machine.engine.leader_jobs.append(rollout.Rollouts(machine.engine, ReleaseStore(files), self).run)
-        machine.engine.leader_jobs.append(images.ImageCopies(machine.engine, machine.etcd, machine.keys).run)
-        machine.engine.leader_jobs.append(VolumeUpkeep(machine.engine, machine.etcd, self._ask).run)
-        machine.engine.leader_jobs.append(Operations(machine.engine, ReleaseStore(files), self._ask).run)
+        machine.leader.leader_jobs.append(rollout.Rollouts(machine.leader, ReleaseStore(files), self).run)
+        machine.leader.leader_jobs.append(images.ImageCopies(machine.leader, machine.etcd, machine.keys).run)
+        machine.leader.leader_jobs.append(VolumeUpkeep(machine.leader, machine.etcd, self._ask).run)
+        machine.leader.leader_jobs.append(Operations(machine.leader, ReleaseStore(files), self._ask).run)
         machine.agent.volumes.ask = lambda request: self._ask(machine.id, request)
         peer = Peer(f"core-{machine.id[0]}", self.network[machine.id[0]].subnet, "192.0.2.1", 51820)
         await machine.etcd.txn([], [op_put(machine.keys.peer(machine.id), encode_record(peer))])
@@ -412,7 +412,7 @@ class ReleaseCluster:
         monkeypatch.setattr(FailureDetector, "detect", note_counts)
 
     def kill_leader(self) -> None:
-        (leader,) = (machine for machine in self.machines if machine.engine.leading)
+        (leader,) = (machine for machine in self.machines if machine.leader.leading)
         self.run(leader.die())
 
     def running(self) -> dict[str, str]:

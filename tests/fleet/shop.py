@@ -29,7 +29,7 @@ from flotilla.common import protocol
 from flotilla.common.protocol import Version
 from flotilla.common.unit.file import serialize
 from flotilla.common.unit.records import FILES
-from flotilla.fleetd.engine import notices
+from flotilla.fleetd.leader import notices
 from flotilla.spec.replica import ReplicaSpec
 
 WEB = ("shop-web@1.service", "shop-web@2.service")
@@ -110,7 +110,7 @@ class Shop:
         """Wait until no backup, restore or repetition of migrations is under way."""
 
         def has_ended() -> bool:
-            return not self.cluster.run(self.cluster.api.volumes.read_image()).get_protection("shop").operation
+            return not self.cluster.run(self.cluster.api.volumes.read_records()).get_protection("shop").operation
 
         wait("the operation's end", SECONDS, has_ended, pause=0.05)
 
@@ -119,12 +119,12 @@ class Shop:
 
     def list_data_notices(self, later: float = 0) -> list[str]:
         """The texts of the problems with data and their copies, so many seconds from now."""
-        image = self.cluster.run(self.cluster.api.volumes.read_image())
+        image = self.cluster.run(self.cluster.api.volumes.read_records())
         return [one.text for one in (*notices.of_backups(image, time.time() + later), *notices.of_volumes(image))]
 
     def notices(self) -> list[str]:
         snapshot = self.cluster.run(self.cluster.store.read_snapshot("shop"))
-        return [notice.text for notice in notices.of_releases(snapshot.image)]
+        return [notice.text for notice in notices.of_releases(snapshot.records)]
 
 
 @pytest.fixture

@@ -12,7 +12,9 @@ from typing import Any
 from flotilla.common.unit.file import parse_unit
 from flotilla.etcd import Json, op_delete, op_put, write
 from flotilla.fleetd.api.registry import Registry
-from flotilla.fleetd.cluster.model import (
+from flotilla.fleetd.cluster.remote_exec import Answer, Request
+from flotilla.fleetd.leader import notices
+from flotilla.store.model import (
     JobState,
     Machine,
     Target,
@@ -23,8 +25,6 @@ from flotilla.fleetd.cluster.model import (
     encode_target,
     encode_unit,
 )
-from flotilla.fleetd.cluster.remote_exec import Answer, Request
-from flotilla.fleetd.engine import notices
 
 DAY = 86400
 FILE = """[Unit]

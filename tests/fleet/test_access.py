@@ -19,11 +19,11 @@ from shop import WEB, Shop, send
 from support.wait import wait
 
 from flotilla.cli.fleetctl.main import main as fleetctl
-from flotilla.client.access import ACCEPTED, REFUSED, AuditEntry
-from flotilla.client.access_keys import make_key, read_key
 from flotilla.common import protocol
 from flotilla.etcd import EtcdError
 from flotilla.fleetd.access import audit, store
+from flotilla.messages.access import ACCEPTED, REFUSED, AuditEntry
+from flotilla.messages.access_keys import make_key, read_key
 
 SITE = "ports: ['8080:80']"
 

@@ -18,19 +18,19 @@ import pytest
 from access_keys import Keys
 from shop import Shop
 
-from flotilla.client import stream_calls
-from flotilla.client.access_keys import read_key
 from flotilla.client.api import Client
-from flotilla.client.errors import CtlError
 from flotilla.client.key_endpoint import KeyEndpoint
 from flotilla.client.streams import Stream
-from flotilla.common import codec, machine_calls
-from flotilla.common.image_names import format_build_tag, format_kept_name
-from flotilla.common.machine_requests import Image
+from flotilla.common import codec
 from flotilla.common.network import Endpoint
-from flotilla.common.releases import image_label
 from flotilla.fleetd.api import access, app
 from flotilla.fleetd.api.scope import MachineScope
+from flotilla.messages import machine_calls, stream_calls
+from flotilla.messages.access_keys import read_key
+from flotilla.messages.errors import CtlError
+from flotilla.messages.image_names import format_build_tag, format_kept_name
+from flotilla.messages.machine_requests import Image
+from flotilla.messages.releases import image_label
 
 #: The application that the keys are not for. Its name is in none of their answers.
 OTHER = "canary"

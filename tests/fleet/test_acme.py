@@ -16,10 +16,10 @@ import pytest
 
 from flotilla.cli.fleetctl.commands import GLOBAL_FLAGS
 from flotilla.cli.node import VERBS
-from flotilla.client.errors import CtlError
 from flotilla.client.flags import Options
 from flotilla.client.session import Session
 from flotilla.common.limits import Certificate
+from flotilla.messages.errors import CtlError
 from flotilla.node import acme
 from flotilla.node.acme import challenge_error, refusal, renewal
 from flotilla.node.acme_responder import CHALLENGES, answer_challenges

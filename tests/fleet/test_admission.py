@@ -13,9 +13,9 @@ from shop import Shop, send
 from support.wait import wait
 
 from flotilla.common import codec
-from flotilla.common.machine_requests import MachineReport, MachineRequest
 from flotilla.common.protocol import OURS
 from flotilla.fleetd.releases.admission import Admission
+from flotilla.messages.machine_requests import MachineReport, MachineRequest
 from flotilla.plan.errors import PlanError
 from flotilla.spec.request import ReleaseRequest
 

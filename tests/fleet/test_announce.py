@@ -26,13 +26,13 @@ from memory_etcd import MemoryEtcd, Server
 from memory_store import MemoryStore
 from support.wait import wait, wait_async
 
-from flotilla.client.errors import CtlError
 from flotilla.etcd import EtcdError
-from flotilla.fleetd.cluster.keys import Keys
-from flotilla.fleetd.cluster.services import Announcement, AnnouncementError, ServiceRegistry, check
+from flotilla.messages.errors import CtlError
 from flotilla.node import follow
 from flotilla.node.announce import Place, whereabouts
 from flotilla.node.follow import parse, render, services_of
+from flotilla.store.keys import Keys
+from flotilla.store.services import Announcement, AnnouncementError, ServiceRegistry, check
 
 KEYS = Keys("/f/")
 ME = "a" * 32

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from flotilla.client.errors import CtlError
-from flotilla.common.protection import Backup, Protection, SavedVolume
-from flotilla.fleetd.protection.backup import compute_keep_from
+from flotilla.fleetd.data.backup import compute_keep_from
+from flotilla.messages.errors import CtlError
+from flotilla.messages.protection import Backup, Protection, SavedVolume
 from flotilla.node import restic, storage
 from flotilla.node.backups import choose_expired, locate_folder
 from flotilla.node.inventory import list_unsaved

@@ -20,12 +20,12 @@ import pytest
 from support import debian
 from support.restic_repository import create_repository
 
-from flotilla.client.errors import CtlError
-from flotilla.common.data_calls import CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
-from flotilla.common.protection import LIVE, Backup, BackupList, OperationRequest, SavedVolume
-from flotilla.common.volumes import Volume
-from flotilla.fleetd.protection.restore_plan import choose_backup
-from flotilla.fleetd.volumes.users import RefusedError
+from flotilla.fleetd.data.restore_plan import choose_backup
+from flotilla.fleetd.data.users import RefusedError
+from flotilla.messages.data_calls import CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
+from flotilla.messages.errors import CtlError
+from flotilla.messages.protection import LIVE, Backup, BackupList, OperationRequest, SavedVolume
+from flotilla.messages.volumes import Volume
 from flotilla.node import backups, dumps, restic, volume_tasks
 
 DAY = 86400

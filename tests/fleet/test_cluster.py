@@ -15,9 +15,9 @@ from support.wait import wait_async
 from flotilla.common.unit.file import parse_unit
 from flotilla.common.unit.option import UnitOption
 from flotilla.etcd import Etcd, op_put
-from flotilla.fleetd.cluster.model import JobState, Unit
 from flotilla.fleetd.daemon import metrics_of
-from flotilla.fleetd.engine.notifier import Notifier
+from flotilla.fleetd.leader.notifier import Notifier
+from flotilla.store.model import JobState, Unit
 
 SLEEP = "[Service]\nExecStart=/bin/sleep infinity\n"
 TTL = 2
@@ -51,7 +51,7 @@ class Cluster:
         await wait_async(f"{name} is {active} on {count} machines", 15, is_so)
 
     def leaders(self) -> list[str]:
-        return sorted(letter for letter, machine in self.machines.items() if machine.engine.leading)
+        return sorted(letter for letter, machine in self.machines.items() if machine.leader.leading)
 
 
 @pytest.fixture
@@ -90,8 +90,8 @@ async def test_metrics_tell_who_leads_and_what_is_there(cluster: Cluster) -> Non
     await cluster.until_running("x.service")
     found: dict[str, dict[str, float]] = {}
     for letter, machine in cluster.machines.items():
-        notifier = Notifier(machine.engine, machine.presence, machine.agent.refresh, machine.directory / "login")
-        metrics = metrics_of(machine.engine, machine.agent, machine.presence, machine.etcd, notifier)
+        notifier = Notifier(machine.leader, machine.presence, machine.agent.refresh, machine.directory / "login")
+        metrics = metrics_of(machine.leader, machine.agent, machine.presence, machine.etcd, notifier)
         lines = metrics.render().splitlines()
         found[letter] = {line.split()[0]: float(line.split()[1]) for line in lines if not line.startswith("#")}
         assert "# TYPE fleet_engine_reconcile_count_total counter" in lines
@@ -318,17 +318,17 @@ async def test_a_rebooted_machine_is_back_before_its_old_lease_ends(cluster: Clu
 async def test_an_engine_that_was_paused_writes_nothing(cluster: Cluster) -> None:
     """A zombie leader's transactions are refused, whatever it still believes."""
     leader = cluster.leaders()[0]
-    zombie = cluster.machines[leader].engine
+    zombie = cluster.machines[leader].leader
     await cluster.put("u.service")
     await cluster.until_running("u.service")
     epoch = zombie._epoch
-    image = zombie.image
+    image = zombie.records
     await cluster.machines[leader].crash()
     await wait_async("another leader", 15, lambda: cluster.leaders() not in ([], [leader]))
     zombie.etcd = cluster.etcd
     zombie._epoch = epoch
-    from flotilla.fleetd.cluster.model import Target
-    from flotilla.fleetd.engine.snapshot import Change
+    from flotilla.fleetd.leader.scheduler_input import Change
+    from flotilla.store.model import Target
 
     await zombie._apply([Change("u.service", Target("", "zombie"), unassign=(image.targets["u.service"].machine,))])
     view = await cluster.machines[cluster.leaders()[0]].registry.unit_view("u.service")
@@ -338,7 +338,7 @@ async def test_an_engine_that_was_paused_writes_nothing(cluster: Cluster) -> Non
 
 
 def test_options_survive_the_way_through_etcd() -> None:
-    from flotilla.fleetd.cluster.model import Unit, decode_unit, encode_unit
+    from flotilla.store.model import Unit, decode_unit, encode_unit
 
     unit = Unit("u.service", (UnitOption("Service", "ExecStart", '/bin/echo ä \\\n\t"x"'),), "loaded")
     assert decode_unit("k", "u.service", encode_unit(unit)) == unit

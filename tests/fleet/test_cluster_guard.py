@@ -15,7 +15,7 @@ from support.wait import wait_async
 
 from flotilla.etcd import Etcd, EtcdError, op_put
 from flotilla.fleetd.cluster.cluster_guard import Known, accept, known_of, refusal
-from flotilla.fleetd.runtime.state_files import StateFiles
+from flotilla.runtime.state_files import StateFiles
 
 
 @pytest.mark.parametrize(
@@ -110,7 +110,7 @@ async def test_an_older_state_of_etcd_freezes_until_it_is_accepted(
     assert await revision_of(etcd.url) > seen
     await asyncio.sleep(TTL)
     assert active(*machines) == everything
-    assert not any(machine.engine.leading for machine in machines)
+    assert not any(machine.leader.leading for machine in machines)
     for machine in machines:
         accept(machine.state_files)
     await wait_async("as the registry says", 30, lambda: active(*machines) == ["u0.service", "u1.service"])

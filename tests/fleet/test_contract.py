@@ -23,7 +23,7 @@ from memory_store import MACHINES, MemoryStore
 
 from flotilla import __version__
 from flotilla.common.unit.option import UnitOption
-from flotilla.fleetd.cluster.model import Unit, UnitState
+from flotilla.store.model import Unit, UnitState
 
 F1, F2, F3 = (machine.id for machine in MACHINES)
 EXCHANGES: list[dict[str, Any]] = json.loads((Path(__file__).parent / "exchanges.json").read_text(encoding="utf-8"))

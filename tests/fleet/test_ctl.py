@@ -28,8 +28,8 @@ from flotilla.client.ssh import ANY_GROUP, as_root
 from flotilla.common.unit.events import taken
 from flotilla.common.unit.progress import ENDED, GRACE, LOOPING, REFUSED, UNPLACED
 from flotilla.fleetd.api import answers, handlers
-from flotilla.fleetd.cluster.model import Machine
 from flotilla.fleetd.cluster.remote_exec import Answer, Request
+from flotilla.store.model import Machine
 
 F1, F2, F3 = (machine.id for machine in MACHINES)
 

@@ -62,7 +62,7 @@ async def fleet(endpoints: Endpoints, tmp_path: Path, capfd: pytest.CaptureFixtu
     for machine in machines:
         await machine.start()
     await wait_async("all machines", 15, lambda: all(machine.presence.lease for machine in machines))
-    await wait_async("a leader", 15, lambda: any(machine.engine.leading for machine in machines))
+    await wait_async("a leader", 15, lambda: any(machine.leader.leading for machine in machines))
     runner = make_runner(make_app(AnsweringRegistry(machines), machines[0].id))
     await runner.setup()
     await web.UnixSite(runner, str(tmp_path / "fleet.sock")).start()

@@ -21,9 +21,9 @@ from flotilla.cli.fleetctl.explain import explain
 from flotilla.common.unit import records
 from flotilla.common.unit.option import UnitOption
 from flotilla.common.unit.records import Machine, UnitState
-from flotilla.fleetd.cluster.model import decode_target, encode_target
 from flotilla.fleetd.cluster.remote_exec import Answer
 from flotilla.fleetd.host import usage
+from flotilla.store.model import decode_target, encode_target
 
 CORE_1 = Machine(F1, "10.78.0.11", {"disk": "ssd"}, name="core-01")
 CORE_2 = Machine(F2, "10.78.0.12", {}, name="core-02")

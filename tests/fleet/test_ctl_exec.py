@@ -13,7 +13,7 @@ from flotilla.cli.fleetctl.remote import container_name
 from flotilla.cli.flotilla.arguments import parser
 from flotilla.common.unit import records
 from flotilla.common.unit.option import UnitOption
-from flotilla.fleetd.cluster.model import Target, Unit
+from flotilla.store.model import Target, Unit
 
 # An engine that knows one container, by one filter, and says what it is asked to run.
 ENGINE = """#!/bin/sh

@@ -139,7 +139,7 @@ async def fleet(
     for machine in machines:
         await machine.start()
     await wait_async(
-        "a leader", 15, lambda: all(m.presence.lease for m in machines) and any(m.engine.leading for m in machines)
+        "a leader", 15, lambda: all(m.presence.lease for m in machines) and any(m.leader.leading for m in machines)
     )
     await machines[0].registry.patch_metadata([(A, "disk", "ssd")])
     for name in "ayz":

@@ -16,8 +16,8 @@ from ctl_runner import F1, F2, F3, PLAIN, Ctl, running
 from flotilla.cli.fleetctl import watch
 from flotilla.cli.fleetctl.journal import Merger, Source
 from flotilla.cli.fleetctl.times import parse_time
-from flotilla.fleetd.cluster.model import Target, Unit
 from flotilla.fleetd.cluster.remote_exec import Answer, Request
+from flotilla.store.model import Target, Unit
 
 ONE, TWO = Source("web@1.service", F1), Source("web@2.service", F2)
 

@@ -10,7 +10,7 @@ from dataclasses import replace
 import pytest
 from ctl_runner import F1, F2, F3, Ctl
 
-from flotilla.fleetd.cluster.model import Machine, Target, decode_machine, encode_machine
+from flotilla.store.model import Machine, Target, decode_machine, encode_machine
 
 
 @pytest.fixture(autouse=True)

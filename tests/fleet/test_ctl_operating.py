@@ -31,9 +31,9 @@ from flotilla.client import wait
 from flotilla.common.unit import records
 from flotilla.common.unit.file import parse_unit
 from flotilla.fleetd.cluster import remote_exec
-from flotilla.fleetd.cluster.model import Target, Unit
 from flotilla.fleetd.cluster.remote_exec import Answer, Request
-from flotilla.fleetd.engine.rebalance import Move
+from flotilla.fleetd.leader.rebalance import Move
+from flotilla.store.model import Target, Unit
 
 # -- drain ---------------------------------------------------------------------
 

@@ -11,10 +11,10 @@ from memory_store import Cluster
 
 from flotilla.cli.fleetctl.commands import COMMANDS
 from flotilla.cli.fleetctl.names import select
-from flotilla.client.errors import CtlError
 from flotilla.common.unit.option import UnitOption
-from flotilla.fleetd.cluster.model import Target, Unit
 from flotilla.fleetd.cluster.remote_exec import Answer
+from flotilla.messages.errors import CtlError
+from flotilla.store.model import Target, Unit
 
 # Units call these themselves, on their own machine and with their whole name.
 FOR_UNITS = ("announce", "volumes")

@@ -16,14 +16,14 @@ from ctl_runner import FLEET
 from shop import WEB, Shop
 from support.warm_python import warm_python
 
-from flotilla.client import stream_calls as calls
 from flotilla.client.api import Client
-from flotilla.client.overview import Answers, Figures, ServiceFigures, Usage
 from flotilla.common import codec
 from flotilla.etcd import op_put
-from flotilla.fleetd.engine.notices import Notice, Record, encode, list_new_failures, of_units, show
+from flotilla.fleetd.leader.notices import Notice, Record, encode, list_new_failures, of_units, show
 from flotilla.fleetd.releases import rollout
-from flotilla.fleetd.streams.link import Link, MachineCall, answer
+from flotilla.messages import stream_calls as calls
+from flotilla.messages.overview import Answers, Figures, ServiceFigures, Usage
+from flotilla.runtime.link import Link, MachineCall, answer
 
 ROUTE = "\nx-flotilla: {web: {listen: [{host: shop.example.com}]}}"
 
@@ -73,7 +73,7 @@ def test_commands_and_notices_speak_of_replicas_and_host_names(shop: Shop) -> No
     shop.cluster.fail("web:1")
     said.append(shop.refused("start"))
     assert "Replica web-1 failed\n  it says why" in said[-1]
-    said.append("\n".join(one.text for one in of_units(shop.cluster.run(shop.cluster.store.read_image()))))
+    said.append("\n".join(one.text for one in of_units(shop.cluster.run(shop.cluster.store.read_records()))))
     assert re.search("replica web-1 of shop has failed on .*: 'flotilla -p shop logs web'", said[-1])
     assert not re.search(r"(?i)\bunit|\.service|fleetctl|([abc])\1{7}", "".join(said)), said
 
@@ -104,7 +104,7 @@ def test_status_says_that_a_machine_is_gone_although_another_notice_names_it(
 
 def test_an_alarm_asks_for_no_deployment_once_a_later_release_is_there(shop: Shop) -> None:
     def asks() -> list[bool]:
-        failures = list_new_failures(shop.cluster.run(shop.cluster.store.read_image()), {}, time.time())[0]
+        failures = list_new_failures(shop.cluster.run(shop.cluster.store.read_records()), {}, time.time())[0]
         return ["deploy again" in one.text for one in failures]
 
     shop.up(1)

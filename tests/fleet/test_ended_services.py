@@ -15,8 +15,8 @@ from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
 
-from flotilla.common.data_calls import InstallVolumes
 from flotilla.fleetd.agent.states import NotUpError
+from flotilla.messages.data_calls import InstallVolumes
 
 DB, SEED = "shop-db@1.service", "shop-seed@1.service"
 
@@ -29,15 +29,15 @@ def write(shop: Shop, command="fill", **more):
     (shop.folder / "compose.yaml").write_text(json.dumps({**file, "x-flotilla": {"backup": backup}}))
 
 
-def read_image(shop):
-    return shop.cluster.run(shop.cluster.api.volumes.read_image())
+def read_records(shop):
+    return shop.cluster.run(shop.cluster.api.volumes.read_records())
 
 
 def await_seed(shop, sub, letters="a", unit=SEED):
     """Wait until just these machines tell of the seed, with this state."""
 
     def read():
-        return {key[0][0]: one.sub for key, one in read_image(shop).states.items() if key[1] == unit}
+        return {key[0][0]: one.sub for key, one in read_records(shop).states.items() if key[1] == unit}
 
     wait(f"the seed {sub} on {letters}", SECONDS, lambda: read() == dict.fromkeys(letters, sub), pause=0.05)
 
@@ -91,12 +91,12 @@ def test_it_runs_again_when_a_person_starts_or_changes_it(shop: Shop):
     shop.ok("volume", "move", "shop_data", "core-b")
     await_seed(shop, "exited", "b")
     shop.cluster.run(shop.cluster.machines[1].systemd.start(SEED))  # as the machine does for "flotilla start"
-    wait("no record of its exit", SECONDS, lambda: not read_image(shop).targets[SEED].exited, pause=0.05)
+    wait("no record of its exit", SECONDS, lambda: not read_records(shop).targets[SEED].exited, pause=0.05)
     shop.ok("volume", "move", "shop_data", "core-c")
     await_seed(shop, "running", "c")
     for again in (lambda: (shop.ok("stop"), shop.ok("start")), lambda: (write(shop, "fill more"), shop.ok("up"))):
         shop.cluster.call(lambda: shop.cluster.machines[2].systemd.end(SEED))
-        wait("the record of its exit", SECONDS, lambda: read_image(shop).targets[SEED].exited, pause=0.05)
+        wait("the record of its exit", SECONDS, lambda: read_records(shop).targets[SEED].exited, pause=0.05)
         again()
         await_seed(shop, "running", "c")
     assert shop.starts(SEED) == 5
@@ -118,7 +118,7 @@ def test_a_global_service_stays_exited_on_each_machine_by_itself(shop: Shop):
     shop.cluster.call(lambda: shop.cluster.machines[0].systemd.end(unit))
 
     def list_done():
-        return [key[0][0] for key, one in read_image(shop).assigns.items() if key[1] == unit and one.done]
+        return [key[0][0] for key, one in read_records(shop).assigns.items() if key[1] == unit and one.done]
 
     wait("the record of its exit", SECONDS, lambda: list_done() == ["a"], pause=0.05)
 
@@ -157,7 +157,7 @@ def await_record(shop, unit=SEED, letters="a"):
 
     def list_done():
         return "".join(
-            sorted(key[0][0] for key, one in read_image(shop).assigns.items() if key[1] == unit and one.done)
+            sorted(key[0][0] for key, one in read_records(shop).assigns.items() if key[1] == unit and one.done)
         )
 
     wait("the record of its end", SECONDS, lambda: list_done() == letters, pause=0.05)
@@ -301,7 +301,7 @@ def test_a_global_service_is_started_again_only_where_it_was_running(shop: Shop,
     said = shop.ok("restore", "--yes")
     assert [one.systemd.starts[unit] for one in shop.cluster.machines] == [1, 3, 3]
     assert "seed has ended, and stays so" in said
-    assert read_image(shop).states["a" * 32, unit].sub == ("exited" if is_well else "failed")
+    assert read_records(shop).states["a" * 32, unit].sub == ("exited" if is_well else "failed")
     shop.ok("stop")
     shop.ok("start")
     assert [one.systemd.starts[unit] for one in shop.cluster.machines] == [2, 4, 4]
@@ -313,7 +313,7 @@ def test_a_global_service_stays_exited_through_a_restore_that_has_to_be_repeated
     shop.cluster.failures["a", InstallVolumes.name, True] = "no room"
     assert "restore again" in shop.refused("restore", "--yes")
     shop.cluster.failures.clear()
-    shop.cluster.call(lambda: [one.engine._changed.set() for one in shop.cluster.machines])
+    shop.cluster.call(lambda: [one.leader._changed.set() for one in shop.cluster.machines])
     time.sleep(5)  # for the engine to plan without an operation
     shop.ok("restore", "--yes")
     assert [one.systemd.starts[unit] for one in shop.cluster.machines] == [1, 3, 3]

@@ -7,8 +7,8 @@ import random
 
 import pytest
 
-from flotilla.client.overview import Answers
 from flotilla.fleetd.releases.error_rates import find_rise
+from flotilla.messages.overview import Answers
 
 
 def sample(seed: int, per_second: float, share: float, seconds: int, before: int = 0) -> list[Answers]:

@@ -23,8 +23,8 @@ from support.wait import wait
 from flotilla.common.config import Config
 from flotilla.etcd import Etcd, ForeignCluster, Unreachable
 from flotilla.fleetd.etcd_gateway import budget, gateway, main
-from flotilla.fleetd.etcd_gateway.handover import USERS_FILE
 from flotilla.fleetd.etcd_gateway.server import Server
+from flotilla.messages.gateway_handover import USERS_FILE
 from flotilla.supervisor.network import gateway_unit
 
 

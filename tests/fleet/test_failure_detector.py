@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from flotilla.fleetd.cluster.model import UnitState
 from flotilla.fleetd.releases.observe import FailureDetector
+from flotilla.store.model import UnitState
 
 
 def up(crashes: int, machine: str = "a") -> UnitState:

@@ -18,7 +18,7 @@ from support.wait import wait_async
 from flotilla.common.unit.records import FILE_MAX, FILES
 from flotilla.etcd import op_delete, op_put
 from flotilla.fleetd.agent.files import UnitFiles
-from flotilla.fleetd.cluster.files import Cipher, File, FileError, FileStore, references
+from flotilla.store.files import Cipher, File, FileError, FileStore, references
 
 SECRET = File("shop/db.password", b"correct horse")
 

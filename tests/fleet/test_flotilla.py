@@ -24,15 +24,15 @@ from flotilla.cli.flotilla import releases
 from flotilla.cli.flotilla.context import Context
 from flotilla.cli.flotilla.main import main
 from flotilla.client.applications import Cluster
-from flotilla.common.connections import TIMED_OUT
-from flotilla.common.machine_requests import Image
 from flotilla.common.network import READY, UNHEALTHY, Endpoint, Link
-from flotilla.common.releases import ClusterMachine
 from flotilla.common.unit import actions
 from flotilla.common.unit.faults import NETWORK
 from flotilla.fleetd.agent.failures import MOST_FAILURES
 from flotilla.fleetd.host.systemd import ActiveState
 from flotilla.fleetd.releases import rollout
+from flotilla.messages.connections import TIMED_OUT
+from flotilla.messages.machine_requests import Image
+from flotilla.messages.releases import ClusterMachine
 from flotilla.spec.deployment import Build
 
 MIGRATION = "migrate: {image: 'migrate:%s', deploy: {mode: replicated-job}}"

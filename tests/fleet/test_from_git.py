@@ -15,10 +15,10 @@ from typing import Any
 
 import pytest
 
-from flotilla.client.errors import CtlError, VersionError
 from flotilla.common.protocol import OURS
 from flotilla.deploy import git as from_git
 from flotilla.deploy.git import Deployer, Record, Repository, after, due, prepare, read_record, why
+from flotilla.messages.errors import CtlError, VersionError
 
 A, B = "a" * 40 + "@1", "b" * 40 + "@1"
 

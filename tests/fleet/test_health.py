@@ -16,13 +16,13 @@ from api_server import Server
 from memory_store import MACHINES, MemoryStore
 
 from flotilla.cli.fleetctl.main import main
-from flotilla.common.certificate import read_certificate
 from flotilla.common.config import Config, Window
 from flotilla.common.limits import Certificate, Disk, Limits, certificate_findings
 from flotilla.etcd import Status, Unreachable
-from flotilla.fleetd.cluster.model import decode_machine, encode_machine
 from flotilla.fleetd.maintenance import health
-from flotilla.fleetd.runtime.metrics import Metrics
+from flotilla.runtime.certificate import read_certificate
+from flotilla.runtime.metrics import Metrics
+from flotilla.store.model import decode_machine, encode_machine
 
 GIB = 2**30
 

@@ -17,8 +17,8 @@ from typing import Any, cast
 
 import pytest
 
-from flotilla.client.errors import CtlError
-from flotilla.common.machine_requests import Image, ImageDelivery, ImageFetch
+from flotilla.messages.errors import CtlError
+from flotilla.messages.machine_requests import Image, ImageDelivery, ImageFetch
 from flotilla.node import image_transfer, images, transfer_ports
 
 DOCKER = """#!/bin/sh

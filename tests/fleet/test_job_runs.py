@@ -15,11 +15,11 @@ from shop import Shop
 from support.wait import wait
 from test_stale_states import JOB, deploy_job
 
-from flotilla.client.overview import CUT, FAILED, SUCCEEDED, TIMED_OUT
 from flotilla.fleetd.agent import job_runs
 from flotilla.fleetd.agent.job_runs import JobRuns, RefusedError
-from flotilla.fleetd.cluster.jobs import judge_end
-from flotilla.fleetd.engine.job_notices import GRACE, of_jobs
+from flotilla.fleetd.leader.job_notices import GRACE, of_jobs
+from flotilla.messages.overview import CUT, FAILED, SUCCEEDED, TIMED_OUT
+from flotilla.store.jobs import judge_end
 
 TIMER = "shop-job.timer"
 
@@ -61,7 +61,7 @@ class Job:
         self.look()
 
     def list_notices(self, later: float = 0) -> list[str]:
-        image = self.shop.cluster.run(self.shop.cluster.store.read_image())
+        image = self.shop.cluster.run(self.shop.cluster.store.read_records())
         return [one.text for one in of_jobs(image, time.time() + later)]
 
 

@@ -18,13 +18,13 @@ from support import debian
 
 from flotilla.common.unit.option import UnitOption
 from flotilla.etcd import Etcd
-from flotilla.fleetd.cluster.keys import Keys
-from flotilla.fleetd.cluster.model import Target, Unit
 from flotilla.fleetd.cluster.remote_exec import Request, run
 from flotilla.fleetd.streams.journal import LogSource, ReadLogs
 from flotilla.fleetd.streams.logs import Gatherer, Part
 from flotilla.fleetd.streams.peers import Identity, Peers
 from flotilla.fleetd.streams.server import StreamServer
+from flotilla.store.keys import Keys
+from flotilla.store.model import Target, Unit
 
 BOTH = "libacl1 libaudit1 libblkid1 libc6 libcap2 libcap-ng0 libcrypt1 libmount1 libpam0g libpcre2-8-0 libseccomp2"
 BOTH += " libselinux1 libsystemd-shared libzstd1"

@@ -10,9 +10,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from flotilla.client.errors import CtlError
-from flotilla.common.machine_calls import CheckLego
-from flotilla.common.machine_requests import MachineRequest
+from flotilla.messages.errors import CtlError
+from flotilla.messages.machine_calls import CheckLego
+from flotilla.messages.machine_requests import MachineRequest
 from flotilla.node import lego, machine_request
 
 

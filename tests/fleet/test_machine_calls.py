@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from flotilla.common import codec
-from flotilla.common import machine_calls as calls
-from flotilla.common.machine_requests import SLOW_SECONDS, Image, MachineReport, MachineRequest
 from flotilla.fleetd.cluster import remote_exec
 from flotilla.fleetd.host import supervisor_client
+from flotilla.messages import machine_calls as calls
+from flotilla.messages.machine_requests import SLOW_SECONDS, Image, MachineReport, MachineRequest
 
 HEALTH = MachineRequest.of(calls.ListUnhealthyUnits())
 

@@ -13,8 +13,8 @@ from unittest.mock import patch
 
 import pytest
 
-from flotilla.client.errors import CtlError
-from flotilla.common.machine_calls import (
+from flotilla.messages.errors import CtlError
+from flotilla.messages.machine_calls import (
     CALLS,
     InspectImages,
     RemoveVolume,
@@ -22,7 +22,7 @@ from flotilla.common.machine_calls import (
     RunVolumeTasks,
     StopContainers,
 )
-from flotilla.common.machine_requests import (
+from flotilla.messages.machine_requests import (
     COPY,
     Call,
     ForeignContainer,
@@ -33,7 +33,7 @@ from flotilla.common.machine_requests import (
 )
 from flotilla.node import machine_request, volume_tasks
 from flotilla.supervisor import resources
-from flotilla.supervisor.engine import Engine
+from flotilla.supervisor.leader import Engine
 
 Play = Callable[[str, str], None]
 # as docker does, it lists the images that it has and fails for the others

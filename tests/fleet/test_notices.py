@@ -18,8 +18,14 @@ from world import A, B, C, unit
 
 from flotilla.cli.fleetctl.main import main
 from flotilla.etcd import KV, op_delete, op_put
-from flotilla.fleetd.cluster.keys import Keys
-from flotilla.fleetd.cluster.model import (
+from flotilla.fleetd.leader import alarms, notifier
+from flotilla.fleetd.leader import notices as n
+from flotilla.fleetd.leader.loop import LeaderLoop
+from flotilla.fleetd.leader.records import ClusterRecords
+from flotilla.fleetd.maintenance import member
+from flotilla.runtime.state_files import StateFiles
+from flotilla.store.keys import Keys
+from flotilla.store.model import (
     Assignment,
     Machine,
     Target,
@@ -30,23 +36,17 @@ from flotilla.fleetd.cluster.model import (
     encode_target,
     encode_unit,
 )
-from flotilla.fleetd.cluster.presence import Lease, Presence
-from flotilla.fleetd.engine import alarms, notifier
-from flotilla.fleetd.engine import notices as n
-from flotilla.fleetd.engine.engine import Engine
-from flotilla.fleetd.engine.image import Image
-from flotilla.fleetd.maintenance import member
-from flotilla.fleetd.runtime.state_files import StateFiles
+from flotilla.store.presence import Lease, Presence
 
 KEYS = Keys("/t/")
 ASSIGNED = Assignment("u.service", unit("u.service").options, "launched")
 DISK = "the disk of /var is {}% full with 2.0 GiB left, and the limit is 85%: make room"
 
 
-def image(**records: str) -> Image:
+def image(**records: str) -> ClusterRecords:
     """Of records by their keys, in which ``__`` is a slash."""
     entries = {KEYS.prefix + key.replace("__", "/"): text for key, text in records.items()}
-    return Image(KEYS, [KV(key, text.encode(), 1, 1) for key, text in entries.items()])
+    return ClusterRecords(KEYS, [KV(key, text.encode(), 1, 1) for key, text in entries.items()])
 
 
 def of_unit(target: Target, state: UnitState | None = None, desired: str = "launched") -> list[n.Notice]:
@@ -202,7 +202,7 @@ def test_nobody_knows_whether_warnings_of_an_absent_machine_are_over() -> None:
 
 
 def test_a_machine_that_is_back_is_not_to_be_drained() -> None:
-    (gone,) = n.of_machines({A: "one/10.0.0.1"}, Image(KEYS, ()))
+    (gone,) = n.of_machines({A: "one/10.0.0.1"}, ClusterRecords(KEYS, ()))
     seen = {gone.key: n.Seen(gone, 0, n.LATER)}
     assert [notice.key for notice in n.due(seen, [B])] == [gone.key]
     assert n.due(seen, [A, B]) == ()
@@ -214,7 +214,7 @@ async def test_a_member_of_etcd_that_is_no_machine_is_heard_and_gets_no_units() 
     await member.tell(client, KEYS, Machine(B, "10.0.0.2", name="two"))
     assert not server.keys
     await member.tell(client, KEYS, Machine(B, "10.0.0.2", name="two", warnings=(DISK.format(90),)))
-    seen = Image(KEYS, server.keys.values())
+    seen = ClusterRecords(KEYS, server.keys.values())
     assert [one.text for one in n.of_machines({}, seen)] == [f"machine two/10.0.0.2: {DISK.format(90)}"]
     assert not seen.machines()
     server.tick(member.TOLD_SECONDS)
@@ -239,21 +239,21 @@ class NoticeRig:
         self.etcd = MemoryEtcd(server)
         self.login = folder / "motd"
         state_files = StateFiles(folder / "state")
-        self.engine = Engine(self.etcd, KEYS, machine, 1000, state_files, 5)  # type: ignore[arg-type]
+        self.leader = LeaderLoop(self.etcd, KEYS, machine, 1000, state_files, 5)  # type: ignore[arg-type]
         self.presence = Presence(self.etcd, KEYS, Machine(machine, "10.0.0.1"), 30, state_files, later, later)  # type: ignore[arg-type]
         self.presence.problem = ""
         self.presence.lease = Lease(self.etcd, 1, 10**9, notifier.now())  # type: ignore[arg-type]
-        self.notifier = notifier.Notifier(self.engine, self.presence, later, self.login, "command")
+        self.notifier = notifier.Notifier(self.leader, self.presence, later, self.login, "command")
 
     async def lead(self) -> None:
-        assert await self.engine._campaign()
-        await self.engine._begin()
+        assert await self.leader._campaign()
+        await self.leader._begin()
 
     async def look(self) -> None:
         """As after ten seconds, with all that etcd has told meanwhile."""
         self.notifier._enter(await self.etcd.get(KEYS.notices))
-        if self.engine.leading:
-            await self.engine._begin()
+        if self.leader.leading:
+            await self.leader._begin()
         await self.notifier.look()
 
 
@@ -293,8 +293,8 @@ async def test_the_command_is_told_once_by_one_machine(tmp_path: Path, monkeypat
 
     # Neither the same engine nor the next one, nor other figures tell it again.
     await first.look()
-    await first.engine.resign()
-    first.engine.leading = False
+    await first.leader.resign()
+    first.leader.leading = False
     fuller = full.replace("90%", "91%")
     server.txn([], [op_put(KEYS.presence(B), fuller)], [])
     await second.lead()

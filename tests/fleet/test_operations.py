@@ -19,14 +19,14 @@ from support.wait import wait
 
 from flotilla.cli.flotilla.backups import parse_until
 from flotilla.common import protocol
-from flotilla.common.data_calls import FoundVolume, InstallVolumes, Inventory, ListData
-from flotilla.common.protection import OperationRequest, Protection
-from flotilla.common.volumes import Marker, Volume, time_text
-from flotilla.fleetd.protection import operations, verify
-from flotilla.fleetd.protection.requests import Requests
-from flotilla.fleetd.volumes.inventory import list_changed, reconcile
-from flotilla.fleetd.volumes.store import write_records
-from flotilla.fleetd.volumes.users import Users
+from flotilla.fleetd.data import operations, verify
+from flotilla.fleetd.data.inventory import list_changed, reconcile
+from flotilla.fleetd.data.operation_requests import Requests
+from flotilla.fleetd.data.users import Users
+from flotilla.fleetd.data.volume_store import write_records
+from flotilla.messages.data_calls import FoundVolume, InstallVolumes, Inventory, ListData
+from flotilla.messages.protection import OperationRequest, Protection
+from flotilla.messages.volumes import Marker, Volume, time_text
 
 DB, MIGRATE, WEB = "shop-db@1.service", "shop-migrate.service", "shop-web@1.service"
 BACKUP = {"target": "sftp:b:/b", "password": "word", "times": "*-02-29"}
@@ -57,7 +57,7 @@ def list_rows(shop: Shop) -> dict[str, dict[str, Any]]:
 
 
 def read_record(shop: Shop) -> Protection:
-    return shop.cluster.run(shop.cluster.api.volumes.read_image()).get_protection("shop")
+    return shop.cluster.run(shop.cluster.api.volumes.read_records()).get_protection("shop")
 
 
 def is_up(shop: Shop) -> bool:
@@ -116,8 +116,8 @@ def test_the_next_leader_finishes_an_operation(saved: Shop, kind: str, call: Tas
         assert {name in saved.cluster.running() for name in (DB, WEB)} == {runs}
         for words in () if runs else (["up"], ["down"], ["volume", "move", "shop_data"]):
             assert f"is stopped for a {kind}" in saved.refused(*words)
-        (leader,) = (one for one in saved.cluster.machines if one.engine.leading)
-        saved.cluster.run(leader.engine.resign())
+        (leader,) = (one for one in saved.cluster.machines if one.leader.leading)
+        saved.cluster.run(leader.leader.resign())
         wait("another try", SECONDS, lambda: saved.cluster.tasks.count(call) == 2, pause=0.05)
     assert (read_record(saved).get_error(kind), is_up(saved)) == ("", True)
 
@@ -201,7 +201,7 @@ def test_a_clone_that_expires_leaves_data_that_etcd_did_not_know(saved: Shop) ->
     cluster, api = saved.cluster, saved.cluster.api
 
     def mark() -> int:
-        image = cluster.run(api.volumes.read_image())
+        image = cluster.run(api.volumes.read_records())
         own = [replace(one, recovered=True) for one in image.volumes.values() if one.application == "preview"]
         return cluster.run(write_records(api.etcd, image, own))
 
@@ -364,7 +364,7 @@ def test_up_runs_a_migration_that_the_data_lack(saved: Shop, monkeypatch: pytest
 
 
 def test_data_that_are_found_while_they_are_set_aside_get_their_record(saved: Shop) -> None:
-    image, name, machine = saved.cluster.run(saved.cluster.api.volumes.read_image()), "shop_data.aside-1", "b" * 32
+    image, name, machine = saved.cluster.run(saved.cluster.api.volumes.read_records()), "shop_data.aside-1", "b" * 32
     image.found[machine, name] = Volume(name, machine)
     marker = Marker(1, record=Volume(name, "", "shop", used=True, id="1", copy_of="shop_data", label="aside-1"))
     result = reconcile(image, Users(image), machine, Inventory((FoundVolume(name, marker),), ()), (), 0)
@@ -415,7 +415,7 @@ def test_copies_are_listed_although_one_of_their_name_was_recorded_during_the_in
 ) -> None:
     """A restore sets a global service's volume aside on each machine, and the leader takes an inventory too."""
     cluster, store, name = shop.cluster, shop.cluster.api.volumes, "shop_state.aside-20260101T000000"
-    first = min(cluster.run(store.read_image()).presence)
+    first = min(cluster.run(store.read_records()).presence)
     answer, ask = cluster._pretend, cluster.api.ask
 
     def make_record(letter: str) -> Volume:
@@ -427,7 +427,7 @@ def test_copies_are_listed_although_one_of_their_name_was_recorded_during_the_in
         return answer(letter, call)
 
     async def ask_while_it_is_recorded(machine: str, request: Any) -> Any:
-        if machine == first and (first, name) not in (image := await store.read_image()).volumes:
+        if machine == first and (first, name) not in (image := await store.read_records()).volumes:
             await write_records(cluster.api.etcd, image, [replace(make_record("a"), machine=first)])
         return await ask(machine, request)
 
@@ -438,7 +438,7 @@ def test_copies_are_listed_although_one_of_their_name_was_recorded_during_the_in
 
 def test_a_report_from_during_a_move_that_was_cancelled_changes_no_record(saved: Shop) -> None:
     store, other = saved.cluster.api.volumes, "f" * 32
-    before, after = (saved.cluster.run(store.read_image()) for _ in range(2))
+    before, after = (saved.cluster.run(store.read_records()) for _ in range(2))
     (record,) = after.volumes.values()
     before.volumes[record.key] = replace(record, token=TOKEN, target=other)
     ahead = replace(record, generation=record.generation + 1)
@@ -453,7 +453,7 @@ def test_a_volume_whose_service_becomes_global_is_still_backed_up_and_does_not_m
     file["services"]["db"]["deploy"] = {"mode": "global"}
     (saved.folder / "compose.yaml").write_text(json.dumps(file))
     saved.ok("up")
-    image = saved.cluster.run(saved.cluster.api.volumes.read_image())
+    image = saved.cluster.run(saved.cluster.api.volumes.read_records())
     (record,) = image.volumes.values()
     assert record in Users(image).list_data("shop")
     assert "runs on every machine" in saved.refused("volume", "move", "shop_data", "core-b")

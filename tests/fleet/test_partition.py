@@ -16,8 +16,8 @@ from support.etcd import EtcdProcess
 from support.wait import wait_async
 
 from flotilla.common.unit.file import parse_unit
-from flotilla.fleetd.engine import alarms, notifier
-from flotilla.fleetd.runtime.tasks import cancel_and_wait
+from flotilla.fleetd.leader import alarms, notifier
+from flotilla.runtime.tasks import cancel_and_wait
 
 TTL = 2
 SLEEP = "[Service]\nExecStart=/bin/sleep infinity\n"
@@ -42,7 +42,7 @@ async def pair(etcd_url: str, tmp_path: Path) -> AsyncIterator[Pair]:
     b = FakeMachine("b", [etcd_url], tmp_path / "b", ttl=TTL, prefix=prefix)
     await b.start()
     made = Pair(FakeMachine("a", [proxy.url], tmp_path / "a", ttl=TTL, prefix=prefix, patience=1), b, proxy)
-    await wait_async("b leads", 15, lambda: b.engine.leading)
+    await wait_async("b leads", 15, lambda: b.leader.leading)
     await made.a.start()
     await wait_async("a is present", 15, lambda: made.a.presence.lease is not None)
     yield made
@@ -66,9 +66,9 @@ async def test_a_leader_sends_no_heartbeat_while_etcd_is_silent(pair: Pair, monk
     monkeypatch.setattr(alarms, "send_heartbeat", send)
     monkeypatch.setattr(alarms, "HEARTBEAT_SECONDS", 0.0)
     monkeypatch.setattr(notifier, "LOOK_SECONDS", 0.05)
-    await pair.b.engine.resign()
+    await pair.b.leader.resign()
     beat = asyncio.create_task(
-        notifier.Notifier(a.engine, a.presence, AsyncMock(), a.directory, heartbeat="url").beat()
+        notifier.Notifier(a.leader, a.presence, AsyncMock(), a.directory, heartbeat="url").beat()
     )
     try:
         await wait_async("a heartbeat", 15, lambda: send.called)
@@ -98,7 +98,7 @@ async def test_a_run_unit_goes_on_and_after_healing_there_is_one(pair: Pair) -> 
 async def test_a_stop_unit_never_runs_on_both(pair: Pair, meanwhile: str) -> None:
     """Whatever its owner does about it while the machine is cut off, and though the unit does not stop by itself."""
     await on_a(pair, "u.service", "OnPartition=stop\n")
-    pair.a.agent.stops.grace = pair.b.engine.grace = 4
+    pair.a.agent.stops.grace = pair.b.leader.grace = 4
     pair.a.systemd.slow.add("u.service")
     pair.a.systemd.let_stop.clear()
     both = 0

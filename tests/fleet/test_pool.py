@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from flotilla.common.machine_requests import PROMOTE, SEND_SNAPSHOT, VolumeTask
+from flotilla.messages.machine_requests import PROMOTE, SEND_SNAPSHOT, VolumeTask
 from flotilla.node import pool, snapshot_tasks, storage, volume_tasks
 from flotilla.node.storage import Marker, Storage
 

@@ -11,7 +11,7 @@ from fakes import SLEEP, TTL, FakeMachine, active, put
 from support.wait import wait_async
 
 from flotilla import etcd as e
-from flotilla.fleetd.cluster import presence
+from flotilla.store import presence
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 
@@ -122,7 +122,7 @@ async def test_a_restart_moves_nothing_however_long_it_takes(pair: list[FakeMach
 async def test_trouble_is_told_at_once_and_taken_back(pair: list[FakeMachine]) -> None:
     async def tell(trouble: str) -> None:
         def seen() -> list[str]:
-            machines = (one.engine.image.presence.get(pair[0].id) for one in pair if one.engine.leading)
+            machines = (one.leader.records.presence.get(pair[0].id) for one in pair if one.leader.leading)
             return [machine.faults.get("systemd", "") for machine in machines if machine]
 
         pair[0].presence.tell_faults({"systemd": trouble} if trouble else {}, "systemd")

@@ -19,14 +19,14 @@ from aiohttp.test_utils import unused_port
 from memory_etcd import MemoryEtcd, Server
 
 from flotilla.common.config import ConfigError, Window, read
-from flotilla.common.volumes import Volume
 from flotilla.etcd import Unreachable, op_delete, op_put
-from flotilla.fleetd.cluster.keys import Keys
-from flotilla.fleetd.cluster.model import Machine, encode_record
 from flotilla.fleetd.maintenance import os_updates, reboot
 from flotilla.fleetd.maintenance.os_updates import OsUpdates
 from flotilla.fleetd.maintenance.reboot import LOCK, OWN_DRAIN, Members, Rebooter, Situation, next_step
-from flotilla.fleetd.runtime.state_files import StateFiles
+from flotilla.messages.volumes import Volume
+from flotilla.runtime.state_files import StateFiles
+from flotilla.store.keys import Keys
+from flotilla.store.model import Machine, encode_record
 
 SUNDAY = datetime.datetime(2026, 12, 20)
 

@@ -11,17 +11,17 @@ from pathlib import Path
 import pytest
 from support.etcd import EtcdProcess
 
-from flotilla.common.machine_requests import MachineRequest
 from flotilla.etcd import Etcd, EtcdError, op_put
 from flotilla.fleetd.api.applications import Applications
 from flotilla.fleetd.api.guard import Guard
 from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.cluster import remote_exec
-from flotilla.fleetd.cluster.keys import Keys
-from flotilla.fleetd.cluster.model import Machine, encode_machine
 from flotilla.fleetd.cluster.remote_exec import Answer, Executor, Request, RequestError, command, execute, run
-from flotilla.fleetd.runtime.rate_limit import RateLimit
-from flotilla.fleetd.runtime.tasks import cancel_and_wait
+from flotilla.messages.machine_requests import MachineRequest
+from flotilla.runtime.rate_limit import RateLimit
+from flotilla.runtime.tasks import cancel_and_wait
+from flotilla.store.keys import Keys
+from flotilla.store.model import Machine, encode_machine
 
 ME = "a" * 32
 

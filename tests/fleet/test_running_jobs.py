@@ -14,8 +14,8 @@ from test_stale_states import JOB, deploy_job
 
 from flotilla.etcd import op_put
 from flotilla.fleetd.agent import stops
-from flotilla.fleetd.engine.notices import list_cut_runs
 from flotilla.fleetd.host.systemd import ActiveState, Ended
+from flotilla.fleetd.leader.notices import list_cut_runs
 
 TIMER = "shop-job.timer"
 RUNNING, OVER = ActiveState("", "activating", "start"), ActiveState("", "inactive", "dead")
@@ -33,8 +33,8 @@ def systemd(shop: Shop) -> FakeSystemd:
 
 
 def read_notices(shop: Shop) -> list[str]:
-    (engine,) = (one.engine for one in shop.cluster.machines if one.engine.leading)
-    return shop.cluster.call(lambda: [one.text for one in list_cut_runs(engine.image)])
+    (engine,) = (one.leader for one in shop.cluster.machines if one.leader.leading)
+    return shop.cluster.call(lambda: [one.text for one in list_cut_runs(engine.records)])
 
 
 def test_a_release_waits_for_a_run_beyond_its_timeout(shop: Shop, systemd: FakeSystemd) -> None:

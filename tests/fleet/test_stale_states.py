@@ -15,7 +15,7 @@ from support.wait import wait, wait_async
 from flotilla.common.unit.progress import GRACE, REFUSED
 from flotilla.fleetd.cluster.remote_exec import Executor, Request, execute
 from flotilla.fleetd.host.systemd import ActiveState
-from flotilla.fleetd.runtime.tasks import cancel_and_wait
+from flotilla.runtime.tasks import cancel_and_wait
 
 JOB = "shop-job.service"
 

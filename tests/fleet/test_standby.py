@@ -13,11 +13,11 @@ from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
 
-from flotilla.common.volumes import StoredSnapshot, Volume, VolumeStatus
 from flotilla.deploy import follow
 from flotilla.etcd import op_put
-from flotilla.fleetd.engine import notices
-from flotilla.fleetd.volumes import standby, upkeep
+from flotilla.fleetd.data import standby, upkeep
+from flotilla.fleetd.leader import notices
+from flotilla.messages.volumes import StoredSnapshot, Volume, VolumeStatus
 
 DB = "db: {image: db, volumes: ['data:/data']}"
 UNIT = "shop-db@1.service"
@@ -57,7 +57,7 @@ def second(shop: Shop) -> str:
 def test_a_failover_waits_for_the_fence_and_states_its_loss(shop: Shop, second: str) -> None:
     cluster, grace = shop.cluster, 2.0
     for machine in cluster.machines:
-        machine.engine.grace = grace
+        machine.leader.grace = grace
     cluster.run(cluster.machines[0].die())
     wait("the loss of the machine", SECONDS, lambda: not status(shop).present, pause=0.02)
     lost = time.monotonic()
@@ -75,7 +75,7 @@ def test_an_old_copy_is_used_only_if_a_person_says_so(shop: Shop, second: str, m
     wait("a late copy", SECONDS, lambda: status(shop).standby.late, pause=0.1)
     shop.cluster.run(shop.cluster.machines[0].die())
     wait("the loss of the machine", SECONDS, lambda: not status(shop).present, pause=0.05)
-    wait("a leader", SECONDS, lambda: any(one.engine.leading for one in shop.cluster.machines[1:]), pause=0.05)
+    wait("a leader", SECONDS, lambda: any(one.leader.leading for one in shop.cluster.machines[1:]), pause=0.05)
     time.sleep(1)
     assert (second, "promote", False) not in shop.cluster.tasks
     assert "the standby copy of" in shop.ok("restore", "--yes")
@@ -283,7 +283,7 @@ def test_the_last_copy_of_lost_data_is_set_aside_before_it_is_replaced(shop: Sho
 
 
 def test_each_failover_is_a_notice_of_its_own(shop: Shop, second: str) -> None:
-    image, keys = shop.cluster.run(shop.cluster.api.volumes.read_image()), set()
+    image, keys = shop.cluster.run(shop.cluster.api.volumes.read_records()), set()
     for moment in (1000, 2000):
         image.volumes = {key: replace(one, loss="has started", loss_time=moment) for key, one in image.volumes.items()}
         keys |= {one.key for one in notices.of_volumes(image)}

@@ -21,10 +21,10 @@ from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
 
-from flotilla.client import stream_calls as calls
 from flotilla.fleetd.api import streams
 from flotilla.fleetd.streams import journal
-from flotilla.fleetd.streams.link import Link, MachineCall, answer
+from flotilla.messages import stream_calls as calls
+from flotilla.runtime.link import Link, MachineCall, answer
 
 
 @contextmanager

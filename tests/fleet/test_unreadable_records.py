@@ -11,7 +11,7 @@ from fakes import FakeMachine, active, put
 from support.wait import wait_async
 
 from flotilla.etcd import op_delete, op_put
-from flotilla.fleetd.cluster.model import RecordError
+from flotilla.store.model import RecordError
 
 GARBAGE = "\x00\x01not a record{"
 
@@ -54,7 +54,7 @@ async def test_a_removed_presence_and_removed_states_come_back(pair: list[FakeMa
 
 
 async def test_a_garbled_leader_is_written_over(pair: list[FakeMachine]) -> None:
-    await wait_async("a leader", 15, lambda: any(m.engine.leading for m in pair))
+    await wait_async("a leader", 15, lambda: any(m.leader.leading for m in pair))
     await write(pair[0], pair[0].keys.leader)
     await put(pair[0], "u.service")
     await wait_async("somebody leads again", 15, lambda: active(*pair) == ["u.service"])

@@ -16,10 +16,10 @@ from memory_etcd import MemoryEtcd, Server
 
 from flotilla.etcd import Unreachable, op_delete, op_put
 from flotilla.fleetd import daemon, main
-from flotilla.fleetd.cluster.model import Machine
 from flotilla.fleetd.maintenance import health, upgrade_turn
 from flotilla.fleetd.maintenance.reboot import LOCK, Members
 from flotilla.fleetd.maintenance.upgrade_turn import LONGEST, NoTurnError, give_turn, prepare, take_turn
+from flotilla.store.model import Machine
 
 A, B = Machine("a", "10.0.0.1"), Machine("b", "10.0.0.2")
 

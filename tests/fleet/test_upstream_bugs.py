@@ -20,13 +20,13 @@ from flotilla.common.config import Config
 from flotilla.common.unit.file import parse_unit
 from flotilla.etcd import KV, Etcd, Json, RangeResult, TxnResult, Unreachable
 from flotilla.fleetd.agent.agent import Agent
-from flotilla.fleetd.cluster.keys import Keys
-from flotilla.fleetd.cluster.model import Assignment, encode_assignment
-from flotilla.fleetd.cluster.presence import Lease
 from flotilla.fleetd.daemon import Daemon, own_unit
 from flotilla.fleetd.host.systemd import NO_SUCH_UNIT, Systemd, SystemdError
-from flotilla.fleetd.runtime.clock import now
-from flotilla.fleetd.runtime.state_files import StateFiles
+from flotilla.runtime.clock import now
+from flotilla.runtime.state_files import StateFiles
+from flotilla.store.keys import Keys
+from flotilla.store.model import Assignment, encode_assignment
+from flotilla.store.presence import Lease
 
 ME = "a" * 32
 TTL = 20

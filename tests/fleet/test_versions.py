@@ -16,17 +16,17 @@ from release_cluster import SECONDS
 from shop import Shop, send
 from support.wait import wait
 
-from flotilla.client.errors import VersionError
 from flotilla.common import codec, protocol
-from flotilla.common.machine_requests import MachineReport
 from flotilla.common.network import ApplicationNetwork
 from flotilla.common.protocol import OURS, PROTOCOL, Version
-from flotilla.common.releases import ClusterState, Release
 from flotilla.deploy.git import check_settings
 from flotilla.etcd import KV
 from flotilla.fleetd.api import app
-from flotilla.fleetd.cluster.model import decode_all, decode_machine
+from flotilla.messages.errors import VersionError
+from flotilla.messages.machine_requests import MachineReport
+from flotilla.messages.releases import ClusterState, Release
 from flotilla.spec.deployment import Deployment
+from flotilla.store.model import decode_all, decode_machine
 
 LATER = Version("99.0.0", PROTOCOL + 1)
 ROUTES = {"routes": [{"proxy": "front", "port": 80, "options": {"only_from_mars": True}}]}

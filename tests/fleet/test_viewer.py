@@ -15,20 +15,20 @@ from api_server import UnixConnection
 from shop import WEB, Shop
 
 from flotilla.cli.fleetctl.main import main as fleetctl
-from flotilla.common.protection import Operation, Protection
-from flotilla.common.releases import FAILED, Application, ReleaseStatus, ServiceProgress
-from flotilla.common.volumes import StoredSnapshot, Volume
 from flotilla.compose.extension import IN_COMPOSE
 from flotilla.etcd import op_put
 from flotilla.fleetd.api import app, connections, viewer
 from flotilla.fleetd.api.access import Client, Role
-from flotilla.fleetd.cluster.model import Machine, Unit, UnitState, encode_record
-from flotilla.fleetd.engine import notices
-from flotilla.fleetd.engine.image import Image
 from flotilla.fleetd.exported_metrics import metrics_of
+from flotilla.fleetd.leader import notices
+from flotilla.fleetd.leader.records import ClusterRecords
+from flotilla.messages.protection import Operation, Protection
+from flotilla.messages.releases import FAILED, Application, ReleaseStatus, ServiceProgress
+from flotilla.messages.volumes import StoredSnapshot, Volume
 from flotilla.spec.keys import keys_of
 from flotilla.spec.proxy import Proxy
 from flotilla.spec.service import Service
+from flotilla.store.model import Machine, Unit, UnitState, encode_record
 
 SECRET = "canary"
 BACKUP = {
@@ -209,7 +209,7 @@ def test_a_viewer_sees_that_a_start_has_failed_and_not_why() -> None:
 
 def test_notices_and_metrics_quote_no_program() -> None:
     machine = Machine("9" * 32, faults={"engine": SECRET}, warnings=("the disk of / is 90% full",))
-    image = Image(MagicMock())
+    image = ClusterRecords(MagicMock())
     image.presence[machine.id], image.draining[machine.id] = machine, "{}"
     image.applications["shop"] = Application("shop", (ReleaseStatus(1, FAILED, message=SECRET),))
     image.protections["shop"] = FAILED_BACKUP

@@ -19,10 +19,10 @@ from flotilla.cli.fleetctl.main import main as fleetctl
 from flotilla.cli.flotilla import volumes
 from flotilla.cli.flotilla.context import Context
 from flotilla.cli.flotilla.web import Upstream
-from flotilla.common.protection import Backup, SavedVolume
-from flotilla.common.volumes import MoveRequest, Volume
 from flotilla.fleetd.agent import agent
-from flotilla.fleetd.volumes import store
+from flotilla.fleetd.data import volume_store
+from flotilla.messages.protection import Backup, SavedVolume
+from flotilla.messages.volumes import MoveRequest, Volume
 
 DB = "db: {image: db, volumes: ['data:/data', '/logs']}"
 MIGRATION = "migrate: {image: db, volumes: ['data:/data']}"
@@ -112,7 +112,7 @@ def test_an_old_copy_that_a_service_is_given_stays_for_good(shop: Shop) -> None:
 def test_all_volumes_of_a_unit_move_and_the_old_copies_go_at_their_time(
     shop: Shop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(store, "OLD_COPY_SECONDS", 2)
+    monkeypatch.setattr(volume_store, "OLD_COPY_SECONDS", 2)
     said = shop.ok("volume", "move", "shop_data", "core-c", "--dry-run")
     assert ("shop_db_logs" in said, "up to 2 s" in said, runs_on(shop)) == (True, True, "a")
     # a played copy takes no time, and the command measures only a pause that it has seen
@@ -180,8 +180,8 @@ def test_a_move_ends_when_its_target_is_lost(shop: Shop) -> None:
 
 def test_the_next_leader_finishes_a_move(shop: Shop) -> None:
     with moving(shop, ("b", "receive", True)):
-        (leader,) = (one for one in shop.cluster.machines if one.engine.leading)
-        shop.cluster.run(leader.engine.resign())
+        (leader,) = (one for one in shop.cluster.machines if one.leader.leading)
+        shop.cluster.run(leader.leader.resign())
         wait("another try", SECONDS, lambda: shop.cluster.tasks.count(("b", "receive", True)) == 2, pause=0.05)
     wait("the unit on the target", SECONDS, lambda: runs_on(shop) == "b", pause=0.05)
 
@@ -267,7 +267,7 @@ def test_a_unit_waits_for_a_dead_machine_until_its_volumes_are_given_up(shop: Sh
 
 
 def test_a_volume_that_is_recorded_with_data_keeps_its_first_backup_through_a_move() -> None:
-    record = store.merge_record(None, Volume("shop_data", "a", used=True))
+    record = volume_store.merge_record(None, Volume("shop_data", "a", used=True))
     backup = Backup(1, volumes=(SavedVolume(record.name, record.machine, record.id),))
     assert backup.has(replace(record, machine="b"))
-    assert not backup.has(store.merge_record(None, Volume("shop_data", "a", used=True)))
+    assert not backup.has(volume_store.merge_record(None, Volume("shop_data", "a", used=True)))

@@ -22,9 +22,9 @@ import pytest
 from support import debian
 from support.wait import wait
 
-from flotilla.client.errors import CtlError
-from flotilla.common.machine_requests import COPY, DISCARD, RECEIVE, VolumeTask
-from flotilla.common.volumes import old_copy_name
+from flotilla.messages.errors import CtlError
+from flotilla.messages.machine_requests import COPY, DISCARD, RECEIVE, VolumeTask
+from flotilla.messages.volumes import old_copy_name
 from flotilla.node import inventory, pool, snapshot_tasks, storage, volume_tasks
 from flotilla.node.storage import Marker, Storage
 

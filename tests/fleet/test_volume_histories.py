@@ -23,28 +23,26 @@ from support.planning import StillCluster, plan_sources, report
 from support.seed import HISTORIES
 from world import A, B, C, World
 
-from flotilla.client.errors import CtlError
-from flotilla.common.data_calls import FoundVolume, Inventory, StandbyReport
-from flotilla.common.protection import RESTORE, OperationRequest, RestorePlan, SavedVolume
-from flotilla.common.releases import Clone, Release
 from flotilla.common.unit.claim import Claims
 from flotilla.common.unit.file import requirements, serialize
 from flotilla.common.unit.name import expand
-from flotilla.common.volumes import ASIDE, BACKUP, STANDBY, UNCHECKED, Marker, MovePlan, StoredSnapshot, Volume
 from flotilla.deploy.sources import Sources
 from flotilla.etcd import KV, WatchEvent
-from flotilla.fleetd.cluster.keys import Keys
-from flotilla.fleetd.cluster.model import Machine, Target, Unit, encode_machine
-from flotilla.fleetd.engine.image import Image
-from flotilla.fleetd.protection.restore_plan import Copy, find_copy, list_commit, plan_restore
+from flotilla.fleetd.data.inventory import reconcile
+from flotilla.fleetd.data.restore_plan import Copy, find_copy, list_commit, plan_restore
+from flotilla.fleetd.data.standby import may_fail_over, needless, rank_standbys
+from flotilla.fleetd.data.standby_checks import apply_report
+from flotilla.fleetd.data.status import Statuses
+from flotilla.fleetd.data.users import RefusedError, Users
+from flotilla.fleetd.data.volume_store import aborted, moved, moving
+from flotilla.fleetd.data.work import WorkError, describe_snapshot
+from flotilla.fleetd.leader.records import ClusterRecords
 from flotilla.fleetd.releases.clones import list_copies
-from flotilla.fleetd.volumes.inventory import reconcile
-from flotilla.fleetd.volumes.leader import WorkError, describe_snapshot
-from flotilla.fleetd.volumes.readiness import apply_report
-from flotilla.fleetd.volumes.standby import may_fail_over, needless, rank_standbys
-from flotilla.fleetd.volumes.status import Statuses
-from flotilla.fleetd.volumes.store import aborted, moved, moving
-from flotilla.fleetd.volumes.users import RefusedError, Users
+from flotilla.messages.data_calls import FoundVolume, Inventory, StandbyReport
+from flotilla.messages.errors import CtlError
+from flotilla.messages.protection import RESTORE, OperationRequest, RestorePlan, SavedVolume
+from flotilla.messages.releases import Clone, Release
+from flotilla.messages.volumes import ASIDE, BACKUP, STANDBY, UNCHECKED, Marker, MovePlan, StoredSnapshot, Volume
 from flotilla.node.storage import Storage
 from flotilla.node.volume_tasks import confirm_marker, require_current
 from flotilla.plan.clones import plan_seed
@@ -52,6 +50,8 @@ from flotilla.plan.data import own_data
 from flotilla.plan.isolation import isolate
 from flotilla.plan.release import Known, ReleasePlan, plan_rollback
 from flotilla.spec.deployment import Deployment
+from flotilla.store.keys import Keys
+from flotilla.store.model import Machine, Target, Unit, encode_machine
 
 machines = st.sampled_from([A, B, C])
 mounts = st.lists(st.sampled_from(["rows", "files", "logs", "/srv/shop"]), max_size=2, unique=True)
@@ -139,8 +139,8 @@ class Histories(RuleBasedStateMachine):
         missing = tuple(one for one in self.disks if one not in world.machines)
         return StillCluster(units, reports, missing=missing, current=self.current, volumes=[*world.volumes.values()])
 
-    def image(self) -> Image:
-        image, snapshot = Image(Keys()), self.world.snapshot()
+    def image(self) -> ClusterRecords:
+        image, snapshot = ClusterRecords(Keys()), self.world.snapshot()
         for name in ("units", "targets", "assigns", "states", "volumes"):
             getattr(image, name).update(getattr(snapshot, name))
         for machine in snapshot.machines.values():

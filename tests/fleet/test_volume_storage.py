@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from flotilla.client.errors import CtlError
-from flotilla.common.machine_requests import VolumeTask
-from flotilla.common.volumes import Marker, Volume
+from flotilla.messages.errors import CtlError
+from flotilla.messages.machine_requests import VolumeTask
+from flotilla.messages.volumes import Marker, Volume
 from flotilla.node import pool, storage, volume_tasks
 from flotilla.node.storage import Storage
 from flotilla.node.subfolders import open_below

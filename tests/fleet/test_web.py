@@ -25,7 +25,7 @@ from support.wait import wait
 
 from flotilla.cli.flotilla import web
 from flotilla.cli.flotilla.main import main
-from flotilla.fleetd.cluster.keys import Keys
+from flotilla.store.keys import Keys
 
 HOST, ORIGIN = {"host": "127.0.0.1:80"}, {"origin": "http://127.0.0.1:80"}
 SECRET = {"authorization": "Bearer s"}

@@ -6,10 +6,10 @@
 from dataclasses import dataclass, field, replace
 
 from flotilla.common.unit.option import UnitOption
-from flotilla.common.volumes import Volume
-from flotilla.fleetd.cluster.model import Assignment, JobState, Machine, Target, Unit, UnitState
-from flotilla.fleetd.engine.scheduler import plan
-from flotilla.fleetd.engine.snapshot import Change, Snapshot
+from flotilla.fleetd.leader.scheduler import plan
+from flotilla.fleetd.leader.scheduler_input import Change, SchedulerInput
+from flotilla.messages.volumes import Volume
+from flotilla.store.model import Assignment, JobState, Machine, Target, Unit, UnitState
 
 A, B, C = "a" * 32, "b" * 32, "c" * 32
 
@@ -41,12 +41,12 @@ class World:
     written: dict[str, Unit] = field(default_factory=dict)
     revision: int = 0
 
-    def snapshot(self) -> Snapshot:
+    def snapshot(self) -> SchedulerInput:
         for name, wanted in self.units.items():
             if self.written.get(name) is not wanted:
                 self.revision += 1
                 self.written[name] = self.units[name] = replace(wanted, revision=self.revision)
-        return Snapshot(
+        return SchedulerInput(
             dict(self.units),
             dict(self.machines),
             dict(self.targets),

@@ -28,7 +28,7 @@ from fakes import FakeMachine
 from flotilla import etcd as e
 from flotilla.common.unit.file import parse_unit
 from flotilla.etcd import EtcdError
-from flotilla.fleetd.cluster.keys import Keys
+from flotilla.store.keys import Keys
 
 pytestmark = pytest.mark.etcd
 

@@ -20,14 +20,14 @@ from support.wait import wait_async
 from test_page import click, open_page
 from test_streams import ENTRY, write_journalctl
 
-from flotilla.client import stream_calls as calls
-from flotilla.client.overview import SLOT_SECONDS, SLOTS, Figures, ServiceFigures, Usage
 from flotilla.common import codec
 from flotilla.etcd import op_put
-from flotilla.fleetd.cluster.model import encode_record
-from flotilla.fleetd.streams.figures import ReadFigures, pack_day
-from flotilla.fleetd.streams.link import Link, MachineCall, answer
 from flotilla.fleetd.streams.server import StreamServer
+from flotilla.messages import stream_calls as calls
+from flotilla.messages.figures import ReadFigures, pack_day
+from flotilla.messages.overview import SLOT_SECONDS, SLOTS, Figures, ServiceFigures, Usage
+from flotilla.runtime.link import Link, MachineCall, answer
+from flotilla.store.model import encode_record
 
 # ruff: noqa: F811
 SHOP = """

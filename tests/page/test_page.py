@@ -22,9 +22,9 @@ from support.wait import wait_async
 
 from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.api.registry import Registry
-from flotilla.fleetd.cluster.keys import Keys
 from flotilla.fleetd.cluster.remote_exec import Answer
-from flotilla.fleetd.engine.notices import Notice
+from flotilla.fleetd.leader.notices import Notice
+from flotilla.store.keys import Keys
 
 ROOT = Path(__file__).resolve().parents[2]
 LIVE = "document.querySelector('body[data-live]') !== null"
@@ -95,7 +95,7 @@ async def machines(tmp_path: Path) -> AsyncIterator[list[FakeMachine]]:
         for one in made:
             await one.start()
             stack.push_async_callback(one.stop)
-        await wait_async("one leads", 15, lambda: any(one.engine.leading for one in made))
+        await wait_async("one leads", 15, lambda: any(one.leader.leading for one in made))
         yield made
 
 
@@ -120,7 +120,7 @@ async def test_the_page_drains_a_machine_and_shows_one_that_dies(
         await page.until(" || ".join(on(one.ip, "api") for one in others))
         told = "It has these volumes without a backup: data (api.service)"
         assert page.questions == [f"Move all units of {source.ip} to other machines?\n{told}"]
-        assert [list(one.engine.image.draining) for one in machines if one.engine.leading] == [[source.id]]
+        assert [list(one.leader.records.draining) for one in machines if one.leader.leading] == [[source.id]]
 
         victim = others[1] if others[1] is not first else others[0]
         known = asyncio.create_task(_gone(first, victim.id))

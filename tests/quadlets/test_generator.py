@@ -15,12 +15,12 @@ from pathlib import Path
 import pytest
 
 from flotilla.cli.fleetctl.change import files_of, read_file
-from flotilla.client.errors import CtlError
 from flotilla.common.unit.file import parse_unit
 from flotilla.common.unit.quadlet import Options, quadlet_options, refusals, services, sources, with_parts
 from flotilla.fleetd.agent.quadlets import Quadlets
 from flotilla.fleetd.agent.states import NotUpError
-from flotilla.fleetd.cluster.model import Assignment
+from flotilla.messages.errors import CtlError
+from flotilla.store.model import Assignment
 
 ROOT = Path(__file__).resolve().parents[2]
 OUTPUT = ROOT / "tests/output/quadlets"

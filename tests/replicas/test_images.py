@@ -15,8 +15,8 @@ from support.on_one_host import Project, script
 from support.wait import wait
 
 from flotilla.cli.flotilla.context import Context
-from flotilla.common.releases import ClusterMachine
 from flotilla.deploy.build import stream_build
+from flotilla.messages.releases import ClusterMachine
 from flotilla.spec.deployment import Build
 
 FROM = "FROM flotilla/busybox:1\n"

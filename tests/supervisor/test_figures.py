@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from flotilla.client.overview import SLOT_SECONDS, SLOTS, ServiceFigures, Usage
-from flotilla.fleetd.streams.figures import add_figures, pack_day, unpack_day
+from flotilla.fleetd.streams.figures import add_figures
+from flotilla.messages.figures import pack_day, unpack_day
+from flotilla.messages.overview import SLOT_SECONDS, SLOTS, ServiceFigures, Usage
 from flotilla.supervisor import figures, host
 from flotilla.supervisor.figures import Counts, Series, read_cgroup
 

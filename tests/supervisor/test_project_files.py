@@ -13,8 +13,8 @@ from unittest import mock
 
 import pytest
 
-from flotilla.common.machine_calls import EngineVersion
 from flotilla.compose.trees import read_tree
+from flotilla.messages.machine_calls import EngineVersion
 from flotilla.spec.container import ContainerConfig, Mount
 from flotilla.spec.project_files import FILE, FOLDER, ProjectFiles, Stat, pack
 from flotilla.spec.replica import ReplicaSpec

@@ -17,8 +17,8 @@ import pytest
 from support.played_engine import UNIT, Machine
 
 from flotilla.common.unit.file import parse_unit
-from flotilla.fleetd.cluster.model import Target, Unit
 from flotilla.spec.container import Mount
+from flotilla.store.model import Target, Unit
 from flotilla.supervisor.engine import split_frames
 from flotilla.supervisor.replicas import has_left
 

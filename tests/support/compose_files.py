@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 
 from flotilla.common import codec
-from flotilla.common.machine_requests import Image
 from flotilla.compose.project import ComposeProject
 from flotilla.deploy.sources import Sources
+from flotilla.messages.machine_requests import Image
 from flotilla.spec.container import ContainerConfig
 from flotilla.spec.deployment import Build, read_descriptions
 from flotilla.spec.proxy import Proxy

@@ -10,9 +10,20 @@ from collections.abc import Mapping, Sequence
 from typing import Any, TypeVar
 
 from flotilla.client.applications import Cluster, FileContent, Json
-from flotilla.common import codec, releases
-from flotilla.common.image_names import is_kept_name
-from flotilla.common.machine_calls import (
+from flotilla.common import codec
+from flotilla.common.network import ApplicationNetwork
+from flotilla.common.unit.claim import NO_CLAIMS
+from flotilla.common.unit.file import parse_unit, serialize
+from flotilla.common.unit.records import FILES
+from flotilla.compose.config import Config
+from flotilla.deploy.application import Application
+from flotilla.deploy.apply import Options, apply
+from flotilla.deploy.errors import RefusedError
+from flotilla.deploy.follow import Observer
+from flotilla.deploy.sources import Sources
+from flotilla.messages import releases
+from flotilla.messages.image_names import is_kept_name
+from flotilla.messages.machine_calls import (
     CheckLego,
     FindUnknownHosts,
     IdentifyEngine,
@@ -21,19 +32,9 @@ from flotilla.common.machine_calls import (
     ReportNetwork,
     Resources,
 )
-from flotilla.common.machine_requests import Image, MachineReport, MachineRequest
-from flotilla.common.network import ApplicationNetwork
-from flotilla.common.releases import ClusterMachine, ClusterState, Release, ReleaseStatus, StoredUnit
-from flotilla.common.unit.claim import NO_CLAIMS
-from flotilla.common.unit.file import parse_unit, serialize
-from flotilla.common.unit.records import FILES
-from flotilla.common.volumes import Volume, VolumeStatus
-from flotilla.compose.config import Config
-from flotilla.deploy.application import Application
-from flotilla.deploy.apply import Options, apply
-from flotilla.deploy.errors import RefusedError
-from flotilla.deploy.follow import Observer
-from flotilla.deploy.sources import Sources
+from flotilla.messages.machine_requests import Image, MachineReport, MachineRequest
+from flotilla.messages.releases import ClusterMachine, ClusterState, Release, ReleaseStatus, StoredUnit
+from flotilla.messages.volumes import Volume, VolumeStatus
 from flotilla.plan import planner
 from flotilla.plan.release import Known, ReleasePlan, list_served_certificates
 from flotilla.plan.render.files import files_of

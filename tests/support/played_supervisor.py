@@ -9,9 +9,9 @@ from multiprocessing.context import ForkServerProcess
 from pathlib import Path
 
 from flotilla.common.network import NetworkService, NetworkSettings
-from flotilla.fleetd.cluster.model import Target, Unit
 from flotilla.node import required_volumes
 from flotilla.spec.container import ContainerConfig
+from flotilla.store.model import Target, Unit
 from flotilla.supervisor import calls, engine, host, logs, readiness, replica, replicas, resolve, update
 from flotilla.supervisor.containers import Containers
 from flotilla.supervisor.factory import Factory

@@ -23,8 +23,8 @@ from ansible.template import Templar
 from compose.images import IMAGES
 
 from flotilla.common import codec
-from flotilla.common.machine_requests import Image
 from flotilla.deploy.sources import Sources
+from flotilla.messages.machine_requests import Image
 from flotilla.spec.project_files import unpack
 from support import docker_compose
 from support.commands import ROOT

@@ -19,8 +19,8 @@ from typing import Any
 import pytest
 
 from flotilla.client.applications import Cluster
-from flotilla.common.volume_moves import describe
-from flotilla.common.volumes import RECORDED, STANDBY
+from flotilla.messages.volume_moves import describe
+from flotilla.messages.volumes import RECORDED, STANDBY
 from support import peers
 from support.lab import Lab, changes
 from support.project_folder import Project

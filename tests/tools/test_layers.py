@@ -22,7 +22,9 @@ LAYERS = (
     ("compose",),
     ("plan",),
     ("spec",),
-    ("client", "etcd"),
+    ("client", "store"),
+    ("etcd", "runtime"),
+    ("messages",),
     ("common",),
 )
 
@@ -94,6 +96,24 @@ def test_imports_run_downwards() -> None:
         if layer_of(other) != layer_of(path) and depth[layer_of(other)] <= depth[layer_of(path)]
     ]
     assert upwards == []
+
+
+@pytest.mark.parametrize(("program", "other"), [("supervisor", "fleetd"), ("fleetd", "client")])
+def test_a_program_loads_nothing_of_another(program, other):
+    reached, new = set(), set((FLEET / program).rglob("*.py"))
+    while new:
+        reached |= new
+        new = {found for path in new for found in imported(path)} - reached
+    assert [path for path in reached if layer_of(path) == other] == []
+
+
+def test_common_has_only_what_plugins_need_without_the_package():
+    common = (FLEET / "common").resolve()
+    reached, new = set(), {path for path in (ROOT / "plugins").rglob("*.py") if common not in path.parents}
+    while new:
+        reached |= new
+        new = {found for path in new for found in imported(path) if FLEET not in found.parents} - reached
+    assert {path.name for path in common.rglob("*.py") if path not in reached} <= {"__init__.py"}
 
 
 def test_the_package_never_imports_ansible() -> None:

@@ -13,7 +13,7 @@ import time
 import pytest
 from support.virtual_time import virtual_time  # noqa: F401
 
-from flotilla.fleetd.runtime.clock import now
+from flotilla.runtime.clock import now
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 DAY = 86400

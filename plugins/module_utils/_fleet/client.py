@@ -142,13 +142,6 @@ def describe_machine(machine: Machine) -> dict[str, t.Any]:
     return {**machine._asdict(), **plain}
 
 
-def with_names(text: str, machines: t.Iterable[Machine]) -> str:
-    """A text of fleetd in which machines are called as people know them."""
-    for machine in machines:
-        text = text.replace(machine.id, machine.name or machine.id[:8])
-    return text
-
-
 def fleet_client(params: t.Mapping[str, t.Any], timeout: float | None = None) -> FleetClient:
     """The client for the parameters of ``FLEET_ARGUMENTS``, and the timeout of ``RETRY_ARGUMENTS``."""
     return FleetClient(

@@ -4,7 +4,7 @@
 
 """Drains a machine of a fleet, ends that, and sets its metadata.
 
-Which machine is meant (``choose``) and what to do (``plan_machine``) are pure functions; ``carry_out`` does the
+What to do (``plan_machine``) is a pure function; ``carry_out`` does the
 requests.
 """
 
@@ -16,11 +16,11 @@ from contextlib import closing
 from dataclasses import dataclass
 
 from .._common.unit.events import Events
-from .._common.unit.records import KEPT, Machine, Unit
+from .._common.unit.records import KEPT, Machine, Unit, choose_machine, with_names
 from .._common.unit.relocation import Outcome, Relocation
 from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
-from .client import describe_machine, fleet_client, with_names
+from .client import describe_machine, fleet_client
 
 MACHINE_ID = "/etc/machine-id"
 # as fleet's API has it
@@ -38,22 +38,6 @@ class MachinePlan:
     @property
     def changes(self) -> bool:
         return self.drain is not None or bool(self.metadata)
-
-
-def choose(machines: t.Sequence[Machine], wanted: str) -> Machine:
-    """The machine that is called so, by its name, its address or how its id begins.
-
-    :raises OptionError: when none is, or more than one
-    """
-    matches = [machine for machine in machines if machine.is_called(wanted)]
-    if len(matches) == 1:
-        return matches[0]
-    known = ", ".join(f"{machine.id[:8]} {machine.name}".strip() for machine in matches or machines) or "none"
-    if matches:
-        raise OptionError(f"machine {wanted!r} may be several ({known}); give the id, or more of it")
-    raise OptionError(
-        f"machine {wanted!r} is not one of the fleet's ({known}); check that it is up and its fleetd runs"
-    )
 
 
 def plan_machine(machine: Machine, drained: bool | None, metadata: t.Mapping[str, t.Any]) -> MachinePlan:
@@ -107,7 +91,7 @@ def carry_out(params: t.Mapping[str, t.Any], check_mode: bool) -> dict[str, t.An
     check_seconds("timeout", params["timeout"])
     with closing(fleet_client(params)) as client:
         machines = client.machines()
-        machine = choose(machines, params["machine"] or own_id())
+        machine = choose_machine(machines, params["machine"] or own_id(), OptionError)
         todo = plan_machine(machine, params["drained"], params["metadata"])
         wanted = after(machine, todo)
         result: dict[str, t.Any] = {

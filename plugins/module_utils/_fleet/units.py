@@ -41,11 +41,11 @@ from .._common.unit.progress import (
     Progress,
 )
 from .._common.unit.quadlet import quadlet_options
-from .._common.unit.records import Unit, UnitState
+from .._common.unit.records import Unit, UnitState, with_names
 from .._common.unit.resources import quadlet_warnings
 from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
-from .client import FleetClient, describe, fleet_client, with_names
+from .client import FleetClient, describe, fleet_client
 
 if t.TYPE_CHECKING:
     from ansible.module_utils.basic import AnsibleModule

@@ -35,7 +35,7 @@ PROGRAMS: dict[str, dict[str, tuple[str, ...]]] = {
         "src/flotilla/": (
             "../src/flotilla",
             "__init__.py",
-            *(f"{name}/**/*.py" for name in ("client", "compose", "deploy", "plan", "spec")),
+            *(f"{name}/**/*.py" for name in ("client", "compose", "deploy", "messages", "plan", "spec")),
         ),
     },
     "fleet": {

@@ -113,7 +113,7 @@ def problems_of(
 
 # --- users of etcd ------------------------------------------------------------------------------------------------
 
-# The keys are those of src/flotilla/fleetd/cluster/keys.py. Kinds that end with a slash stand for all keys below them.
+# The keys are those of src/flotilla/store/keys.py. Kinds that end with a slash stand for all keys below them.
 ENGINE = ("leader", "notices", "target/", "assign/", "move/", "volume/")
 API = (
     "access",

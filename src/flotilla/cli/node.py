@@ -12,8 +12,8 @@ import gc
 import os
 import sys
 
-from ..client.errors import UsageError
 from ..client.flags import Flag, Options, Parser
+from ..messages.errors import UsageError
 from .fleetctl.commands import GLOBAL_FLAGS, NEUTRAL, Command
 from .fleetctl.main import complete_options, guarded, report_errors
 

@@ -16,7 +16,7 @@ from urllib.parse import urlencode, urlsplit
 
 from ..common import protocol
 from ..common.unit.api import NOT_THERE, PREFIX, FleetApi, error_message, path_part
-from .errors import CtlError, ForbiddenError, UnreachableError
+from ..messages.errors import CtlError, ForbiddenError, UnreachableError
 from .wire import Connection, Response, WireError
 
 Json = dict[str, Any]

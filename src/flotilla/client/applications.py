@@ -12,21 +12,15 @@ from typing import Any, NamedTuple, Protocol, TypeVar, runtime_checkable
 from urllib.parse import urlencode
 
 from ..common import codec, protocol
-from ..common.machine_calls import ReportNetwork, decode_reports, encode_request
-from ..common.machine_requests import SLOW_SECONDS, MachineReport, MachineRequest
-from ..common.protection import BackupList, Operation, OperationRequest, Protection
-from ..common.releases import (
-    Application,
-    ApplicationList,
-    ApplicationSummary,
-    ClusterState,
-    ReleaseStatus,
-)
-from ..common.unit.api import error_message
-from ..common.volumes import MovePlan, MoveRequest, VolumeList, VolumeStatus
-from .access import AccessChange, AccessList, AuditEntry, AuditLog
-from .errors import CtlError, ForbiddenError, RejectedError, UnreachableError, VersionError
-from .secrets import SecretChange, SecretExport, SecretInfo, SecretList
+from ..common.unit.api import NOT_THERE, FleetApi, error_message
+from ..messages.access import AccessChange, AccessList, AuditEntry, AuditLog
+from ..messages.errors import CtlError, ForbiddenError, RejectedError, UnreachableError, VersionError
+from ..messages.machine_calls import ReportNetwork, decode_reports, encode_request
+from ..messages.machine_requests import SLOW_SECONDS, MachineReport, MachineRequest
+from ..messages.protection import BackupList, Operation, OperationRequest, Protection
+from ..messages.releases import Application, ApplicationList, ApplicationSummary, ClusterState, ReleaseStatus
+from ..messages.secrets import SecretChange, SecretExport, SecretInfo, SecretList
+from ..messages.volumes import MovePlan, MoveRequest, Volume, VolumeList, VolumeStatus
 
 T = TypeVar("T")
 Json = dict[str, Any]
@@ -105,26 +99,47 @@ def _read_reports(answer: Json) -> Sequence[MachineReport]:
         raise CtlError(f"what answers is not fleet's API: {error}") from None
 
 
+def _require_success(status: int, body: Json) -> None:
+    message = error_message(body)
+    if status == 503:
+        raise UnreachableError(f"fleetd cannot do this now: {message or 'it gave no reason'}")
+    if status == protocol.REFUSED:
+        raise VersionError(message)
+    if status in (401, 403):
+        raise ForbiddenError(message)
+    if status in (400, 413, 422):
+        raise RejectedError(message)
+    if status >= 300:
+        raise CtlError(message or f"fleetd answered {status} without a reason; its log may say why")
+
+
+class _Fleet(FleetApi):
+    """The requests about units and machines, over a transport."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    def _request(self, method: str, path: str, body: object = None, missing: bool = False) -> tuple[int, Json]:
+        ((status, answer),) = self._transport.send([Request(method, path, body)])
+        if not (missing and status in NOT_THERE):
+            _require_success(status, answer)
+        return status, answer
+
+    def _error(self, text: str) -> CtlError:
+        return CtlError(text)
+
+
 class Cluster:
     """A cluster's applications. Each method is one exchange over the transport, and raises CtlError."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
+        self.fleet: FleetApi = _Fleet(transport)
 
     def _send(self, *requests: Request) -> list[Json]:
         answers = self._transport.send(requests) if requests else []
         for status, body in answers:
-            message = error_message(body)
-            if status == 503:
-                raise UnreachableError(f"fleetd cannot do this now: {message or 'it gave no reason'}")
-            if status == protocol.REFUSED:
-                raise VersionError(message)
-            if status in (401, 403):
-                raise ForbiddenError(message)
-            if status in (400, 413, 422):
-                raise RejectedError(message)
-            if status >= 300:
-                raise CtlError(message or f"fleetd answered {status} without a reason; its log may say why")
+            _require_success(status, body)
         return [body for _status, body in answers]
 
     def applications(self) -> Sequence[ApplicationSummary]:
@@ -252,6 +267,10 @@ class Cluster:
     def begin_operation(self, request: OperationRequest) -> Operation:
         """Have the leader begin an operation, and return it; or another one, whose end this has to wait for."""
         return _decoded(Operation, self._send(Request("POST", "/operations", codec.encode(request), SLOW_SECONDS))[0])
+
+    def record_volume(self, volume: Volume) -> None:
+        """Have the cluster know of data that a machine has."""
+        self._send(Request("PUT", "/volumes", codec.encode(volume)))
 
     def remove_volume(self, machine: str, name: str) -> None:
         """Remove a volume and its record; of a folder, or on a machine that is away, the record alone."""

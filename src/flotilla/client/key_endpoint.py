@@ -12,9 +12,9 @@ import threading
 from contextlib import suppress
 
 from ..common.unit.api import PREFIX, error_message
-from .access_keys import AccessKey
+from ..messages.access_keys import AccessKey
+from ..messages.errors import CtlError, ForbiddenError, UnreachableError, UsageError
 from .api import Endpoint
-from .errors import CtlError, ForbiddenError, UnreachableError, UsageError
 from .wire import Connection, WireError
 
 #: Seconds after which the next machine is tried beside one that has not answered yet, and that each one gets.

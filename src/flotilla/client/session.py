@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 from ..common.unit.name import append_suffix
 from ..common.unit.records import Machine
+from ..messages.errors import CtlError
 from .api import Client, Endpoint
-from .errors import CtlError
 from .flags import Options
 
 if TYPE_CHECKING:
@@ -98,7 +98,7 @@ class Session:
 
     def _use_key(self, endpoint: Endpoint) -> Endpoint:
         """Return the endpoint with the access key. Unless the user has named one, the key says where that is."""
-        from .access_keys import read_key
+        from ..messages.access_keys import read_key
         from .key_endpoint import KeyEndpoint, add_key
 
         key = read_key(self.options.text("access-key"))

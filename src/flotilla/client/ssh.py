@@ -17,8 +17,8 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from ..common.layout import OPT
+from ..messages.errors import CtlError, UnreachableError
 from .api import Endpoint, unix_socket
-from .errors import CtlError, UnreachableError
 from .flags import Options
 
 _BELOW_OPT = (

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The client's end of a stream, which :mod:`.stream_calls` describes."""
+"""The client's end of a stream, which :mod:`..messages.stream_calls` describes."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING
 
 from ..common import protocol
 from ..common.unit.api import PREFIX
-from . import stream_calls as calls
+from ..messages import stream_calls as calls
+from ..messages.errors import CtlError, UnreachableError
 from .api import Client
-from .errors import CtlError, UnreachableError
 
 if TYPE_CHECKING:
     from wsproto.events import Event

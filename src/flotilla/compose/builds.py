@@ -10,7 +10,7 @@ import os
 import re
 from dataclasses import replace
 
-from ..common.image_names import format_build_tag
+from ..messages.image_names import format_build_tag
 from ..spec.deployment import Build
 from . import context, options
 from .keys import BUILD_IGNORED, BUILD_OPTIONS, BUILD_REFUSED

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from types import MappingProxyType
 from typing import Any
 
-from ..client.secrets import find_placeholders, make_placeholder
+from ..messages.secrets import find_placeholders, make_placeholder
 from . import keys, program
 from .documents import read_documents
 from .install import ComposeError

@@ -12,7 +12,7 @@ import typing as t
 from dataclasses import replace
 from functools import partial
 
-from ..client.secrets import find_placeholders
+from ..messages.secrets import find_placeholders
 from ..plan.render.files import is_line
 from ..spec.container import ContainerConfig, Port, map_texts, merge_configs
 from ..spec.proxy import PORTS_MAX

@@ -13,7 +13,7 @@ import re
 import subprocess
 import typing as t
 
-from ..client.secrets import find_placeholders, show_placeholders
+from ..messages.secrets import find_placeholders, show_placeholders
 from .branches import Use, list_uses
 from .install import ComposeError, find_compose, find_newer_compose
 from .project_name import NAMES, list_usual_files

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from ..common.machine_calls import ListResources
-from ..common.machine_requests import Image, MachineReport
-from ..common.releases import ClusterState
+from ..messages.machine_calls import ListResources
+from ..messages.machine_requests import Image, MachineReport
+from ..messages.releases import ClusterState
 from ..plan import ports
 from ..plan.errors import Conflict
 from ..plan.release import settled_services

@@ -15,8 +15,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from ..client.secrets import SECRET_NAME, make_placeholder
-from ..common.volumes import covers
+from ..messages.secrets import SECRET_NAME, make_placeholder
+from ..messages.volumes import covers
 from ..plan.data import word_of
 from ..spec.container import Mount
 from ..spec.project_files import FILE, MODE_BITS, Entry, ProjectFiles, encode_content

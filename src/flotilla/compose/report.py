@@ -10,7 +10,7 @@ import dataclasses
 import os
 import typing as t
 
-from ..client.service_names import service_name
+from ..messages.service_names import service_name
 from .source import Source
 from .trees import Tree
 

@@ -11,7 +11,7 @@ import os
 import re
 import typing as t
 
-from ..common.machine_requests import Image
+from ..messages.machine_requests import Image
 from ..spec import order as _service_order
 from ..spec.container import ContainerConfig
 from ..spec.deployment import Build

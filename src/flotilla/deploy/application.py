@@ -12,12 +12,12 @@ from dataclasses import replace
 from typing import Any
 
 from ..client.applications import Cluster
-from ..client.secrets import show_placeholders
-from ..common.machine_requests import Image, MachineReport
-from ..common.releases import ClusterState
 from ..common.unit.name import APPLICATION_NAME
 from ..compose.config import Config
 from ..compose.project import ComposeProject
+from ..messages.machine_requests import Image, MachineReport
+from ..messages.releases import ClusterState
+from ..messages.secrets import show_placeholders
 from ..plan.data import with_image_volumes
 from ..plan.errors import Conflict
 from ..plan.validation import name_errors, validate

@@ -15,15 +15,15 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
 from ..client.applications import Cluster
-from ..client.errors import CtlError
-from ..client.service_names import name_replica, service_name, short_name
-from ..common import releases
-from ..common.data_calls import ListBackups
-from ..common.machine_calls import ListOutdatedUnits
-from ..common.machine_requests import Image, MachineReport, MachineRequest
 from ..common.network import has_metadata
-from ..common.releases import DEPLOYING, Clone, ClusterState, ImagePin, ReleaseStatus
-from ..common.volumes import time_text
+from ..messages import releases
+from ..messages.data_calls import ListBackups
+from ..messages.errors import CtlError
+from ..messages.machine_calls import ListOutdatedUnits
+from ..messages.machine_requests import Image, MachineReport, MachineRequest
+from ..messages.releases import DEPLOYING, Clone, ClusterState, ImagePin, ReleaseStatus
+from ..messages.service_names import name_replica, service_name, short_name
+from ..messages.volumes import time_text
 from ..plan import network
 from ..plan.data import own_data, share_metadata
 from ..plan.partial import add_dependencies

@@ -16,14 +16,14 @@ from contextlib import contextmanager, suppress
 from typing import IO
 
 from ..client.api import Client
-from ..client.errors import CtlError, ForbiddenError, UsageError
 from ..client.session import Session
-from ..client.stream_calls import BuildImage, Target, decode_message
 from ..client.streams import Stream, write_to
-from ..common.image_names import find_builder
 from ..common.layout import OPT, USR
-from ..common.releases import ClusterMachine
 from ..compose.context import FILES, SECRETS, name_dockerfile, name_folder, pack
+from ..messages.errors import CtlError, ForbiddenError, UsageError
+from ..messages.image_names import find_builder
+from ..messages.releases import ClusterMachine
+from ..messages.stream_calls import BuildImage, Target, decode_message
 from ..spec.deployment import Build
 
 #: Builds an image, on the given machine if it can choose. Raises CtlError.

@@ -14,10 +14,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import IO
 
-from ..client.errors import CtlError, ForbiddenError
-from ..common.image_names import find_builder
 from ..common.network import CLOUD_METADATA
 from ..compose.context import FILES, SECRETS, name_dockerfile, name_folder
+from ..messages.errors import CtlError, ForbiddenError
+from ..messages.image_names import find_builder
 from ..plan.access.authorization import require_grants
 from ..plan.access.builds import list_dockerfile_needs
 from ..plan.errors import DeniedError

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ..client.errors import CtlError
-from ..client.secrets import show_placeholders
-from ..common.releases import FAILED, ReleaseStatus
+from ..messages.errors import CtlError
+from ..messages.releases import FAILED, ReleaseStatus
+from ..messages.secrets import show_placeholders
 
 
 class RefusedError(CtlError):

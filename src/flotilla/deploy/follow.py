@@ -15,16 +15,16 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 
 from ..client.applications import Cluster
-from ..client.errors import CtlError, RejectedError, UnreachableError
-from ..client.service_names import name_replicas
 from ..common import codec
-from ..common.connections import Firewall
-from ..common.machine_calls import ReportNetwork, decode_results
-from ..common.machine_requests import MachineReport
 from ..common.network import BRIDGE, MESH, ApplicationNetwork
-from ..common.releases import DEPLOYED, MONITORING, Application, ReleaseStatus
 from ..common.unit.faults import NETWORK
-from ..common.volumes import STANDBY_RETRY
+from ..messages.connections import Firewall
+from ..messages.errors import CtlError, RejectedError, UnreachableError
+from ..messages.machine_calls import ReportNetwork, decode_results
+from ..messages.machine_requests import MachineReport
+from ..messages.releases import DEPLOYED, MONITORING, Application, ReleaseStatus
+from ..messages.service_names import name_replicas
+from ..messages.volumes import STANDBY_RETRY
 from ..plan.release import ReleasePlan
 from ..spec.request import REQUEST_MAX, ReleaseRequest
 from .errors import RefusedError, ReleaseFailedError

@@ -23,11 +23,11 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any
 
-from ..client.errors import CtlError, UsageError, VersionError
 from ..client.session import Session, tell
 from ..common import protocol
 from ..common.layout import installed
-from ..common.sd_notify import notify
+from ..messages.errors import CtlError, UsageError, VersionError
+from ..runtime.sd_notify import notify
 
 #: In place of a playbook: the job deploys compose files or a folder of Quadlets itself.
 COMPOSE, QUADLETS = "flotilla.cluster.compose", "flotilla.cluster.quadlets"

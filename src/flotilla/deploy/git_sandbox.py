@@ -20,11 +20,11 @@ from pathlib import Path
 from typing import Any
 
 from ..client.applications import Cluster
-from ..client.errors import CtlError, ForbiddenError, VersionError
 from ..client.session import Session, out, tell
 from ..common import protocol
 from ..common.layout import installed
 from ..compose.install import ComposeError, find_compose
+from ..messages.errors import CtlError, ForbiddenError, VersionError
 from .build import stream_build
 from .errors import ReleaseFailedError
 

@@ -13,10 +13,10 @@ from dataclasses import dataclass
 from functools import partial
 
 from ..client.applications import Cluster
-from ..client.errors import CtlError
-from ..common.machine_calls import FetchImages, MeasureFetch
-from ..common.machine_requests import Image, ImageFetch, MachineRequest
-from ..common.releases import ClusterState, ImagePin
+from ..messages.errors import CtlError
+from ..messages.machine_calls import FetchImages, MeasureFetch
+from ..messages.machine_requests import Image, ImageFetch, MachineRequest
+from ..messages.releases import ClusterState, ImagePin
 from .errors import RefusedError
 
 #: How many machines fetch an image at a time, for each one that has it.

@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from ..client.applications import Cluster
-from ..common.image_names import format_kept_name, is_kept_name, kept_name
-from ..common.machine_calls import FetchImages, InspectImages, PullImages
-from ..common.machine_requests import Image, ImageFetch, MachineReport, MachineRequest
-from ..common.releases import ClusterState, ImagePin, image_label
+from ..messages.image_names import format_kept_name, is_kept_name, kept_name
+from ..messages.machine_calls import FetchImages, InspectImages, PullImages
+from ..messages.machine_requests import Image, ImageFetch, MachineReport, MachineRequest
+from ..messages.releases import ClusterState, ImagePin, image_label
 from ..spec.deployment import Build, Deployment
 from . import images
 from .build import Builder

@@ -12,11 +12,11 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from ..common.image_names import format_kept_name, parse_repository
-from ..common.machine_calls import InspectImages
-from ..common.machine_requests import Image, MachineReport
 from ..common.network import allowed_values
-from ..common.releases import ClusterMachine, ClusterState, ImagePin, StoredUnit
+from ..messages.image_names import format_kept_name, parse_repository
+from ..messages.machine_calls import InspectImages
+from ..messages.machine_requests import Image, MachineReport
+from ..messages.releases import ClusterMachine, ClusterState, ImagePin, StoredUnit
 from ..plan.network import socket_readers
 from ..spec.deployment import Deployment
 from ..spec.service import Constraints, Resources, Service

@@ -9,11 +9,11 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from ..client.applications import Cluster
-from ..client.errors import CtlError, RejectedError
-from ..client.secrets import SecretChange, SecretList
-from ..common.machine_calls import ListResources
-from ..common.machine_requests import MachineRequest
-from ..common.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState
+from ..messages.errors import CtlError, RejectedError
+from ..messages.machine_calls import ListResources
+from ..messages.machine_requests import MachineRequest
+from ..messages.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState
+from ..messages.secrets import SecretChange, SecretList
 from ..plan.release import ReleasePlan
 from ..plan.rollback import warn_of_migrations
 from ..spec.deployment import Deployment

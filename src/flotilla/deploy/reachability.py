@@ -15,13 +15,13 @@ from http import HTTPStatus
 from typing import NamedTuple
 
 from ..client.applications import Cluster
-from ..client.errors import CtlError
-from ..common import connections as c
-from ..common.connections import Attempt, Firewall, Result
-from ..common.machine_calls import Connect, IdentifyFirewall
-from ..common.machine_requests import MachineRequest
 from ..common.network import Route
-from ..common.releases import ClusterState, Release
+from ..messages import connections as c
+from ..messages.connections import Attempt, Firewall, Result
+from ..messages.errors import CtlError
+from ..messages.machine_calls import Connect, IdentifyFirewall
+from ..messages.machine_requests import MachineRequest
+from ..messages.releases import ClusterState, Release
 from ..plan.addresses import Address, Probe, list_addresses, order_machines, plan_probes
 
 _NO_SERVICE = (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)

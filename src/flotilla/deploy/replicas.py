@@ -10,12 +10,12 @@ from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 
 from ..client.applications import Cluster
-from ..client.errors import CtlError
-from ..client.service_names import name_replica, name_replicas, require_application
-from ..common.releases import ClusterState, Release, StoredUnit
 from ..common.unit.file import requirements, runs_once
 from ..common.unit.name import is_template
 from ..common.unit.progress import Goal
+from ..messages.errors import CtlError
+from ..messages.releases import ClusterState, Release, StoredUnit
+from ..messages.service_names import name_replica, name_replicas, require_application
 from ..plan.ordering import group_by_level
 from ..spec import order
 from ..spec.deployment import Deployment

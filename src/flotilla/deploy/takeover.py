@@ -15,10 +15,10 @@ from collections.abc import Iterator
 from typing import Any
 
 from ..client.applications import Cluster
-from ..client.errors import CtlError, UnreachableError
-from ..common.machine_calls import RemoveContainers, RestoreContainers, RunVolumeTasks, StopContainers
-from ..common.machine_requests import COPY, Call, MachineRequest, VolumeTask
-from ..common.releases import ROLLED_BACK
+from ..messages.errors import CtlError, UnreachableError
+from ..messages.machine_calls import RemoveContainers, RestoreContainers, RunVolumeTasks, StopContainers
+from ..messages.machine_requests import COPY, Call, MachineRequest, VolumeTask
+from ..messages.releases import ROLLED_BACK
 from ..plan.takeover import Takeover
 from .errors import RefusedError, ReleaseFailedError
 

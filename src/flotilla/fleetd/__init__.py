@@ -1,12 +1,6 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The daemon on every machine: HTTP API, engine (the leader, which places units) and agent (which runs them)."""
+"""The daemon on every machine: HTTP API, leader (which places units) and agent (which runs them)."""
 
-from __future__ import annotations
-
-import sys
-from types import ModuleType
-
-# aiohttp 3.8 would load tables of all encodings to guess those of answers; etcd's are UTF-8, and fleetd is to be small.
-sys.modules.setdefault("cchardet", ModuleType("cchardet"))
+from .. import runtime  # noqa: F401 (it has to come before aiohttp)

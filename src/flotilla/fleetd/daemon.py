@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""fleetd: wires agent, engine and API together and lives until it is told to stop."""
+"""fleetd: wires agent, leader loop and API together and lives until it is told to stop."""
 
 from __future__ import annotations
 
@@ -27,9 +27,16 @@ from .. import __version__
 from .. import etcd as e
 from ..common.config import Config, ConfigError, Login, load, logins
 from ..common.network import ALL_ADDRESSES
-from ..common.sd_notify import notify
 from ..common.unit.faults import SYSTEMD, Health
-from ..common.volumes import POOL_FOLDER
+from ..messages.volumes import POOL_FOLDER
+from ..runtime.sd_notify import notify
+from ..runtime.state_files import StateFiles
+from ..runtime.tasks import cancel_and_wait
+from ..store.files import Cipher, FileStore
+from ..store.keys import Keys
+from ..store.model import Machine
+from ..store.presence import LeaseLost, Presence, booted
+from ..store.services import LEASE_SECONDS, ServiceRegistry
 from .agent.agent import Agent
 from .agent.job_runs import JobRuns
 from .api.access import NO_TLS
@@ -38,32 +45,25 @@ from .api.connections import TlsSite
 from .api.registry import Registry
 from .api.this_machine import ThisMachine
 from .cluster.cluster_guard import ClusterGuard, accept
-from .cluster.files import Cipher, FileStore
-from .cluster.keys import Keys
-from .cluster.model import Machine
-from .cluster.presence import LeaseLost, Presence, booted
 from .cluster.remote_exec import Executor
-from .cluster.services import LEASE_SECONDS, ServiceRegistry
-from .engine.alarms import OutageAlarm
-from .engine.engine import Engine
-from .engine.notifier import Notifier
+from .data.operations import Operations
+from .data.upkeep import VolumeUpkeep
 from .exported_metrics import metrics_of
 from .host import supervisor_client
 from .host.systemd import ActiveState, Ended, Systemd, SystemdError
+from .leader.alarms import OutageAlarm
+from .leader.loop import LeaderLoop
+from .leader.notifier import Notifier
 from .maintenance import member
 from .maintenance.health import HealthCheck, watch_replicas
 from .maintenance.os_updates import OsUpdates
 from .maintenance.reboot import Members, Rebooter
 from .maintenance.upgrade_turn import NoTurnError, give_turn, prepare
-from .protection.operations import Operations
 from .releases.images import ImageCopies
 from .releases.rollout import Rollouts
 from .releases.store import ReleaseStore
-from .runtime.state_files import StateFiles
-from .runtime.tasks import cancel_and_wait
 from .streams.peers import Identity, Peers
 from .streams.server import StreamServer
-from .volumes.upkeep import VolumeUpkeep
 
 log = logging.getLogger(__name__)
 
@@ -255,31 +255,33 @@ class Daemon:
         self._systemd_lost = asyncio.Event()
         units = Path(config.units_directory)
         self.agent = Agent(self.machine.id, self.etcd, keys, self.systemd, units, state_files, config.partition_grace)
-        engine_etcd = self._etcd_as(users.get("engine", Login()))
-        self.engine = Engine(engine_etcd, keys, self.machine.id, config.engine_ttl, state_files, config.partition_grace)
-        self.cluster_guard = ClusterGuard(self.etcd, state_files, config.etcd_key_prefix, accepted=self.engine.hold)
+        leader_etcd = self._etcd_as(users.get("engine", Login()))
+        self.leader = LeaderLoop(
+            leader_etcd, keys, self.machine.id, config.engine_ttl, state_files, config.partition_grace
+        )
+        self.cluster_guard = ClusterGuard(self.etcd, state_files, config.etcd_key_prefix, accepted=self.leader.hold)
         self.presence = Presence(
             self.etcd, keys, self.machine, config.machine_ttl, state_files, self.agent.on_lease, self.agent.mend
         )
-        self.engine.presence = self.presence
+        self.leader.presence = self.presence
         self.files = FileStore(self.registry.etcd, keys, Cipher())
-        self.engine.leader_jobs.append(Rollouts(self.engine, ReleaseStore(self.files), self.registry).run)
-        self.engine.leader_jobs.append(ImageCopies(self.engine, self.registry.etcd, keys).run)
-        self.engine.leader_jobs.append(VolumeUpkeep(self.engine, self.registry.etcd, self.registry.ask).run)
-        self.engine.leader_jobs.append(Operations(self.engine, ReleaseStore(self.files), self.registry.ask).run)
+        self.leader.leader_jobs.append(Rollouts(self.leader, ReleaseStore(self.files), self.registry).run)
+        self.leader.leader_jobs.append(ImageCopies(self.leader, self.registry.etcd, keys).run)
+        self.leader.leader_jobs.append(VolumeUpkeep(self.leader, self.registry.etcd, self.registry.ask).run)
+        self.leader.leader_jobs.append(Operations(self.leader, ReleaseStore(self.files), self.registry.ask).run)
         self.executor = Executor(self.etcd, keys, self.machine.id, self.agent.local.services)
         streams = StreamServer(self.agent.local.services)
         self.registry.peers = self.peers = Peers(self.registry.etcd, keys, self.machine.id, identity, streams.serve)
         self.executor.before_restart = self.agent.volumes.refusal
         self.executor.after_restart = self.agent.publish_now
         tell = (self.presence.tell_warnings, self.presence.tell_certificates_end)
-        self.health = HealthCheck(config, self.etcd, lambda: self.engine.leading, *tell)
+        self.health = HealthCheck(config, self.etcd, lambda: self.leader.leading, *tell)
         self._unhealthy: tuple[str, ...] = ()
         login = Path(config.state_directory).parent / "motd"
         command = config.notify_command
         outage = OutageAlarm(command, self.machine.name, state_files) if command and config.etcd_member else None
         self.notifier = Notifier(
-            self.engine, self.presence, self.health.look, login, command, config.heartbeat_url, outage
+            self.leader, self.presence, self.health.look, login, command, config.heartbeat_url, outage
         )
         self.job_runs = JobRuns(self.agent)
         self.services = ServiceRegistry(
@@ -364,7 +366,7 @@ class Daemon:
         if updates:
             jobs.append(updates.run(lambda warnings: self.presence.tell_warnings(warnings, about="update")))
         if not self.config.disable_engine:
-            jobs.append(self.engine.run())
+            jobs.append(self.leader.run())
         tasks = [asyncio.ensure_future(job) for job in jobs]
         notify("READY=1")
         stopping = asyncio.ensure_future(self._stop.wait())
@@ -443,7 +445,7 @@ class Daemon:
             self.registry,
             self.machine.id,
             token_limit=self.config.token_limit,
-            metrics=metrics_of(self.engine, self.agent, self.presence, self.etcd, self.notifier),
+            metrics=metrics_of(self.leader, self.agent, self.presence, self.etcd, self.notifier),
             services=self.services,
             notices=lambda: self.notifier.notices,
             files=self.files,
@@ -486,7 +488,7 @@ class Daemon:
         if drain and self._gives_last_copy():
             await self.registry.volumes.hand_over(self.machine.id)
         with contextlib.suppress(e.EtcdError):  # the lease ends by itself
-            await self.engine.resign()
+            await self.leader.resign()
         if not drain:
             log.info("stopping without touching any unit")
             with contextlib.suppress(e.EtcdError, LeaseLost):  # the next fleetd registers anew

@@ -7,24 +7,24 @@ from __future__ import annotations
 
 from .. import etcd as e
 from ..common.unit import faults
+from ..runtime.metrics import Metrics
+from ..store.presence import Presence
 from .agent.agent import Agent
-from .cluster.presence import Presence
-from .engine.engine import Engine
-from .engine.notices import KINDS
-from .engine.notifier import Notifier
-from .runtime.metrics import Metrics
+from .leader.loop import LeaderLoop
+from .leader.notices import KINDS
+from .leader.notifier import Notifier
 
 
-def metrics_of(engine: Engine, agent: Agent, presence: Presence, client: e.Etcd, notifier: Notifier) -> Metrics:
+def metrics_of(leader: LeaderLoop, agent: Agent, presence: Presence, client: e.Etcd, notifier: Notifier) -> Metrics:
     """What the parts of a fleetd tell; those of upstream's that mean something here have its names."""
     metrics = Metrics()
     metrics.gauge(
         "fleet_engine_leader_start_time",
         "When this machine became leader, in seconds since the epoch; 0: it does not.",
-        lambda: engine.led_since,
+        lambda: leader.led_since,
     )
-    metrics.counted("fleet_engine_reconcile_count_total", "Plans made while leading.", lambda: engine.plans)
-    metrics.counted("fleet_engine_writes_total", "Transactions with changes of a plan.", lambda: engine.writes)
+    metrics.counted("fleet_engine_reconcile_count_total", "Plans made while leading.", lambda: leader.plans)
+    metrics.counted("fleet_engine_writes_total", "Transactions with changes of a plan.", lambda: leader.writes)
     metrics.counted("fleet_etcd_requests_total", "Requests sent to etcd.", lambda: client.cluster.requests)
     metrics.gauge("fleet_machine_present", "1 while this machine is known in etcd.", lambda: bool(presence.lease))
     metrics.gauge(

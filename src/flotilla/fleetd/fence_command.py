@@ -15,10 +15,10 @@ from collections.abc import Sequence
 from typing import Any
 
 from ..common.unit.name import name_timer
-from .cluster.model import LAUNCHED, LOADED
+from ..runtime.clock import now, trusted_until
+from ..runtime.state_files import StateFiles
+from ..store.model import LAUNCHED, LOADED
 from .host.supervisor_fence import skip_draining
-from .runtime.clock import now, trusted_until
-from .runtime.state_files import StateFiles
 
 log = logging.getLogger(__name__)
 

@@ -15,8 +15,8 @@ from pathlib import Path
 
 from .. import __version__
 from ..common.config import ConfigError, load
+from ..runtime.state_files import StateFiles
 from . import fence_command
-from .runtime.state_files import StateFiles
 
 log = logging.getLogger("flotilla.fleetd.main")
 

@@ -25,14 +25,14 @@ from collections.abc import Iterator, Mapping
 from functools import partial
 from pathlib import Path
 
-from ..client.errors import CtlError, UsageError
 from ..client.session import Session, tell
 from ..client.wire import Connection, WireError
-from ..common.certificate import read_certificate
-from ..common.lego_version import OTHER_LEGO
 from ..common.limits import Certificate
 from ..common.network import certificate_file
-from ..common.sd_notify import notify
+from ..messages.errors import CtlError, UsageError
+from ..messages.lego_version import OTHER_LEGO
+from ..runtime.certificate import read_certificate
+from ..runtime.sd_notify import notify
 from . import lego
 from .acme_responder import CHALLENGES, answer_challenges
 from .programs import mesh_address, warn, without_secrets

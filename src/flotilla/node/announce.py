@@ -22,12 +22,12 @@ from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
 from ..client.api import Stream, unix_socket
-from ..client.errors import CtlError, UsageError
 from ..client.session import Session, mangle, tell
 from ..client.wire import Connection, WireError
 from ..common.network import ALL_ADDRESSES
 from ..common.unit.events import taken
 from ..common.unit.records import UNHEALTHY
+from ..messages.errors import CtlError, UsageError
 
 Json = dict[str, Any]
 

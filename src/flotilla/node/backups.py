@@ -21,12 +21,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
-from ..client.errors import CtlError
 from ..client.session import local_machine_id
-from ..common.data_calls import POSTGRES, CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
-from ..common.machine_requests import COPY_SECONDS
-from ..common.protection import SNAPSHOT, Backup, BackupList, SavedVolume, describe_unreadable
-from ..common.volumes import covers, outermost, time_text
+from ..messages.data_calls import POSTGRES, CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
+from ..messages.errors import CtlError
+from ..messages.machine_requests import COPY_SECONDS
+from ..messages.protection import SNAPSHOT, Backup, BackupList, SavedVolume, describe_unreadable
+from ..messages.volumes import covers, outermost, time_text
 from . import pool, restic, volume_tasks
 from .dumps import Contents, copy_archive, escape_glob
 from .programs import output, run

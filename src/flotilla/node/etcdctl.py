@@ -22,9 +22,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ..client.api import Endpoint
-from ..client.errors import CtlError, UsageError
 from ..client.wire import Connection, WireError
 from ..common.layout import UNIT_FILES
+from ..messages.errors import CtlError, UsageError
 
 PREFIX = "/_coreos.com/keys"
 SETTINGS = "/etc/fleet/fleet.conf"

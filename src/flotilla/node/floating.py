@@ -20,12 +20,12 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, NoReturn
 
-from ..client.errors import CtlError, UsageError
 from ..client.session import Session, local_machine_id
 from ..common.atomic_file import write_atomic
 from ..common.network import PROXY_DOWN, SETTINGS_FILE
 from ..common.reserved_ports import FLOATING_LABEL, VRRP_GROUP
-from ..common.sd_notify import notify
+from ..messages.errors import CtlError, UsageError
+from ..runtime.sd_notify import notify
 from .programs import output, run, warn, without_secrets
 
 #: Seconds that a hoster's command may take, until it is run again, and until it is after a failure.

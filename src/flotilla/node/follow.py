@@ -23,8 +23,8 @@ from string import Template
 from typing import Any, NamedTuple
 
 from ..client.api import place_of
-from ..client.errors import CtlError, UsageError
 from ..client.session import Session, tell
+from ..messages.errors import CtlError, UsageError
 
 Json = dict[str, Any]
 

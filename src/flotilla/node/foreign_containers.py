@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from ..common.machine_requests import ForeignContainer
+from ..messages.machine_requests import ForeignContainer
 
 
 def is_foreign(labels: Iterable[str] | None) -> bool:

@@ -34,14 +34,14 @@ from pathlib import Path
 from typing import IO, NamedTuple
 
 from ..client.applications import Cluster
-from ..client.errors import CtlError, UsageError
 from ..client.session import Session, local_machine_id, out
-from ..common.certificate import build_self_signing_command
-from ..common.image_names import is_kept_name, kept_name
-from ..common.machine_calls import DeliverImage, InspectImages
-from ..common.machine_requests import Image, ImageDelivery, ImageFetch, MachineRequest
 from ..common.network import MESH
 from ..common.reserved_ports import REPLICA_PORTS
+from ..messages.errors import CtlError, UsageError
+from ..messages.image_names import is_kept_name, kept_name
+from ..messages.machine_calls import DeliverImage, InspectImages
+from ..messages.machine_requests import Image, ImageDelivery, ImageFetch, MachineRequest
+from ..runtime.certificate import build_self_signing_command
 from . import images
 from .programs import mesh_address, output
 from .transfer_ports import STATE, next_replica_port

@@ -11,10 +11,10 @@ from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from typing import Any
 
-from ..client.errors import CtlError
-from ..common.image_names import format_kept_name, is_kept_name, kept_name
 from ..common.layout import installed
-from ..common.machine_requests import Image
+from ..messages.errors import CtlError
+from ..messages.image_names import format_kept_name, is_kept_name, kept_name
+from ..messages.machine_requests import Image
 from .programs import output, reason, run
 
 NOTE_IMAGES = f"{installed().library}/docker-images"

@@ -22,10 +22,11 @@ from pathlib import Path
 from typing import Any
 
 from ..client.applications import Cluster
-from ..client.errors import CtlError
 from ..client.session import Session, local_machine_id, out
 from ..common import codec
-from ..common.data_calls import (
+from ..common.unit.claim import Claim
+from ..common.unit.records import SYSTEM_FOLDERS
+from ..messages.data_calls import (
     CheckStandbys,
     FoundVolume,
     HashSnapshot,
@@ -34,10 +35,9 @@ from ..common.data_calls import (
     StandbyNeeds,
     StandbyReport,
 )
-from ..common.image_names import kept_name
-from ..common.unit.claim import Claim
-from ..common.unit.records import SYSTEM_FOLDERS
-from ..common.volumes import OWNER_LABEL, UNRECORDED, VOLUME_NAME, Marker, is_folder, is_old_copy, size_text
+from ..messages.errors import CtlError
+from ..messages.image_names import kept_name
+from ..messages.volumes import OWNER_LABEL, UNRECORDED, VOLUME_NAME, Marker, is_folder, is_old_copy, size_text
 from . import pool
 from .foreign_containers import is_foreign
 from .images import images

@@ -8,9 +8,9 @@ from __future__ import annotations
 import os
 from urllib.parse import urlencode
 
-from ..client.errors import CtlError, UsageError
 from ..client.session import Session
 from ..common.unit.api import error_message
+from ..messages.errors import CtlError, UsageError
 
 #: Seconds for fleetd, which may be restarting, and for etcd.
 SECONDS = 60.0

@@ -15,9 +15,9 @@ import urllib.request
 from http.client import HTTPException
 from pathlib import Path
 
-from ..client.errors import CtlError
 from ..common.atomic_file import write_atomic
-from ..common.lego_version import OTHER_LEGO, version_error
+from ..messages.errors import CtlError
+from ..messages.lego_version import OTHER_LEGO, version_error
 from .programs import run
 
 DOWNLOADS = Path("/var/lib/flotilla/lego")

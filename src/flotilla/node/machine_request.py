@@ -19,19 +19,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from ..client.errors import CtlError
 from ..client.session import Session, out
 from ..common import codec
-from ..common import data_calls as data
-from ..common import machine_calls as calls
-from ..common.machine_requests import (
-    Call,
-    Image,
-    MachineReport,
-    MachineRequest,
-    VolumeReport,
-)
-from ..common.volumes import UNRECORDED, is_folder
+from ..messages import data_calls as data
+from ..messages import machine_calls as calls
+from ..messages.errors import CtlError
+from ..messages.machine_requests import Call, Image, MachineReport, MachineRequest, VolumeReport
+from ..messages.volumes import UNRECORDED, is_folder
 from . import supervisor
 from .foreign_containers import describe_foreign
 from .images import images, pull

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import time
 
-from ..client.errors import CtlError, UsageError
 from ..client.session import Session
 from ..common import codec
 from ..common.network import NetworkReport
+from ..messages.errors import CtlError, UsageError
 from .supervisor import ask
 
 PAUSE = 0.2

@@ -27,12 +27,12 @@ from functools import cache
 from operator import itemgetter
 from pathlib import Path
 
-from ..client.errors import CtlError
 from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..common.layout import RUNTIME
 from ..common.unit.name import APPLICATION_NAME
-from ..common.volumes import POOL_FOLDER, POOL_UNIT, StoredSnapshot, size_text
+from ..messages.errors import CtlError
+from ..messages.volumes import POOL_FOLDER, POOL_UNIT, StoredSnapshot, size_text
 from .programs import output, reason, run
 
 POOL, UNIT = Path(POOL_FOLDER), Path("/etc/systemd/system", POOL_UNIT)

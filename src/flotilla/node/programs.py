@@ -11,9 +11,9 @@ import subprocess
 from collections.abc import Iterable
 from pathlib import Path
 
-from ..client.errors import CtlError
 from ..common.atomic_file import write_atomic
 from ..common.network import MESH
+from ..messages.errors import CtlError
 
 
 def run(*words: str) -> subprocess.CompletedProcess[str]:

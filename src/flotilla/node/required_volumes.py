@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 
 from ..common.atomic_file import link_atomic
-from ..common.volumes import advise_on_loss
+from ..messages.volumes import advise_on_loss
 
 FOLDER = "/run/fleet/volumes"
 

@@ -22,11 +22,11 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote
 
-from ..client.errors import CtlError
 from ..common import codec
 from ..common.layout import RUNTIME
-from ..common.protection import Backup, without_credentials
 from ..common.unit.records import REMOTE_TYPES
+from ..messages.errors import CtlError
+from ..messages.protection import Backup, without_credentials
 from .dumps import clear_beside
 
 CACHE = "/var/cache/flotilla/restic"

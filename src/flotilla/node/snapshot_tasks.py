@@ -27,10 +27,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from ..client.errors import CtlError
-from ..common import machine_requests as requests
-from ..common.machine_requests import VolumeReport, VolumeTask
-from ..common.volumes import Marker, StoredSnapshot, Volume, format_aside_label, is_folder, size_text
+from ..messages import machine_requests as requests
+from ..messages.errors import CtlError
+from ..messages.machine_requests import VolumeReport, VolumeTask
+from ..messages.volumes import Marker, StoredSnapshot, Volume, format_aside_label, is_folder, size_text
 from . import pool, volume_tasks
 from .programs import mesh_address, output, reason, run
 from .storage import Storage, StorageWithoutEngine

@@ -16,10 +16,10 @@ import shutil
 from collections.abc import Mapping
 from pathlib import Path
 
-from ..client.errors import CtlError
-from ..common.data_calls import DiscardStaged, InstallVolumes, StageVolumes
-from ..common.protection import SNAPSHOT, UPLOAD, VOLUME, RestoredVolume, RestorePlan
-from ..common.volumes import BACKUP, STANDBY, Marker
+from ..messages.data_calls import DiscardStaged, InstallVolumes, StageVolumes
+from ..messages.errors import CtlError
+from ..messages.protection import SNAPSHOT, UPLOAD, VOLUME, RestoredVolume, RestorePlan
+from ..messages.volumes import BACKUP, STANDBY, Marker
 from . import pool, volume_tasks
 from .backups import find_subvolume
 from .programs import output

@@ -23,11 +23,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from ..client.errors import CtlError
 from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..common.unit.records import SYSTEM_FOLDERS
-from ..common.volumes import MARKER, UNRECORDED, VOLUME_NAME, Marker, Volume, is_bind, is_folder, overlaps
+from ..messages.errors import CtlError
+from ..messages.volumes import MARKER, UNRECORDED, VOLUME_NAME, Marker, Volume, is_bind, is_folder, overlaps
 from . import pool
 from .dumps import escape_glob
 from .foreign_containers import describe_foreign

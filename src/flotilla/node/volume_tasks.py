@@ -24,13 +24,13 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from ..client.errors import CtlError, UsageError
 from ..client.session import Session
-from ..common import machine_requests as requests
 from ..common.atomic_file import write_atomic
 from ..common.layout import RUNTIME
-from ..common.machine_requests import COPY_SECONDS, VolumeReport, VolumeTask
-from ..common.volumes import Marker, Volume, advise_on_loss, is_folder, size_text
+from ..messages import machine_requests as requests
+from ..messages.errors import CtlError, UsageError
+from ..messages.machine_requests import COPY_SECONDS, VolumeReport, VolumeTask
+from ..messages.volumes import Marker, Volume, advise_on_loss, is_folder, size_text
 from . import pool, required_volumes
 from .programs import mesh_address, output, run
 from .storage import Storage, digest

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
 from typing import NamedTuple
 
-from ..common.connections import Attempt
 from ..common.network import Route, has_metadata
-from ..common.releases import ClusterMachine, Release
+from ..messages.connections import Attempt
+from ..messages.releases import ClusterMachine, Release
 from ..spec.deployment import Deployment
 from ..spec.proxy import HTTP, HTTPS
 

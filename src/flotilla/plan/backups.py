@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from ..common.data_calls import POSTGRES, Dump
-from ..common.protection import LIVE, SNAPSHOT, STOP, without_credentials
-from ..common.releases import CREATE, REMOVE, UPDATE, Change
 from ..common.unit.name import expand
-from ..common.volumes import covers, is_bind
+from ..messages.data_calls import POSTGRES, Dump
+from ..messages.protection import LIVE, SNAPSHOT, STOP, without_credentials
+from ..messages.releases import CREATE, REMOVE, UPDATE, Change
+from ..messages.volumes import covers, is_bind
 from ..spec.deployment import Deployment
 from ..spec.protection import CALENDAR, BackupSettings, VerifySettings
 from ..spec.service import Service

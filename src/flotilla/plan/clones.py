@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from ..common.machine_calls import ListResources
 from ..common.network import has_metadata
-from ..common.protection import RestoredVolume, RestorePlan
-from ..common.releases import UPDATE, Change, Clone, ClusterState
 from ..common.unit.name import APPLICATION_NAME, expand
-from ..common.volumes import BACKUP, Volume
+from ..messages.machine_calls import ListResources
+from ..messages.protection import RestoredVolume, RestorePlan
+from ..messages.releases import UPDATE, Change, Clone, ClusterState
+from ..messages.volumes import BACKUP, Volume
 from ..spec.deployment import Deployment
 from ..spec.protection import PERMISSIONS
 from ..spec.request import Deploy

@@ -17,10 +17,10 @@ import zlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from ..common.machine_requests import Image
 from ..common.network import allowed_values
 from ..common.unit.records import SYSTEM_FOLDERS
-from ..common.volumes import is_folder, outermost, overlaps
+from ..messages.machine_requests import Image
+from ..messages.volumes import is_folder, outermost, overlaps
 from ..spec import standby
 from ..spec.container import Mount
 from ..spec.deployment import Deployment

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from ipaddress import ip_address
 
 from ..common.network import Route, RouteOptions, title
-from ..common.releases import ClusterState
+from ..messages.releases import ClusterState
 from ..spec.deployment import Deployment
 from ..spec.service import Service
 from .render import proxy

@@ -14,11 +14,11 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from ..client.service_names import service_name
 from ..common.network import ALL_ADDRESSES
-from ..common.releases import Clone
 from ..common.unit.records import FILES
-from ..common.volumes import covers, is_folder, outermost
+from ..messages.releases import Clone
+from ..messages.service_names import service_name
+from ..messages.volumes import covers, is_folder, outermost
 from ..spec.container import ContainerConfig, Mount, merge_configs
 from ..spec.deployment import Deployment
 from ..spec.protection import DEVICES, HOST_NETWORK, INTERNET, PERMISSIONS, SOCKET

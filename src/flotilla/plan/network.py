@@ -12,7 +12,7 @@ from dataclasses import replace
 from ipaddress import ip_address
 
 from ..common.network import SERVICE_NUMBERS, ApplicationNetwork, NetworkService, title
-from ..common.releases import ClusterState
+from ..messages.releases import ClusterState
 from ..spec.deployment import Deployment
 from ..spec.replica import classify_network
 from ..spec.service import Service

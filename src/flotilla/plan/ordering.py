@@ -11,11 +11,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TypeVar
 
-from ..common.releases import ReleaseUnit, StoredUnit
 from ..common.unit.claim import NO_CLAIMS, Claims
 from ..common.unit.file import requirements
 from ..common.unit.glob import glob_match
 from ..common.unit.name import template_of
+from ..messages.releases import ReleaseUnit, StoredUnit
 from ..spec import order
 from ..spec.deployment import Deployment
 

@@ -13,8 +13,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from ..common.network import NO_NETWORK, ApplicationNetwork, Route, derive_lease_tag
-from ..common.releases import ClusterState, Release, ReleaseUnit, StoredUnit, certificates_group
 from ..common.unit.name import expand
+from ..messages.releases import ClusterState, Release, ReleaseUnit, StoredUnit, certificates_group
 from . import ports, sharing
 from .errors import Conflict
 

@@ -13,11 +13,11 @@ import dataclasses
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from ..common.machine_requests import MachineRequest
-from ..common.protection import RestorePlan
-from ..common.releases import ClusterState, Release
 from ..common.unit.file import check_options, check_requirements
 from ..common.unit.name import validate_unit_name
+from ..messages.machine_requests import MachineRequest
+from ..messages.protection import RestorePlan
+from ..messages.releases import ClusterState, Release
 from ..spec import keys, secret_uses
 from ..spec.deployment import Deployment
 from ..spec.proxy import Proxy

@@ -10,14 +10,14 @@ import itertools
 import typing as t
 from collections.abc import Iterable, Iterator, Sequence
 
-from ..common.machine_calls import ListResources
-from ..common.machine_requests import Listener, MachineReport
 from ..common.network import Route, allowed_values
-from ..common.releases import ClusterState, Release, ReleaseUnit, StoredUnit
 from ..common.unit.claim import Claim, collision
 from ..common.unit.file import requirements
 from ..common.unit.glob import glob_match
 from ..common.unit.name import is_template
+from ..messages.machine_calls import ListResources
+from ..messages.machine_requests import Listener, MachineReport
+from ..messages.releases import ClusterState, Release, ReleaseUnit, StoredUnit
 from ..spec.deployment import Deployment
 from ..spec.proxy import Proxy
 from ..spec.service import Service

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ..common.machine_calls import (
+from ..common.network import BRIDGE, RESOLVER_PORT, has_metadata
+from ..common.unit.name import expand
+from ..messages.machine_calls import (
     CheckFloatingAddresses,
     CheckLego,
     FindUnknownHosts,
@@ -15,11 +17,9 @@ from ..common.machine_calls import (
     ListResources,
     ProbeFirewall,
 )
-from ..common.machine_requests import MachineReport, MachineRequest
-from ..common.network import BRIDGE, RESOLVER_PORT, has_metadata
-from ..common.releases import ClusterState, Release
-from ..common.unit.name import expand
-from ..common.volumes import is_folder
+from ..messages.machine_requests import MachineReport, MachineRequest
+from ..messages.releases import ClusterState, Release
+from ..messages.volumes import is_folder
 from ..spec import engines, proxy
 from ..spec.deployment import Deployment
 from . import data, ports

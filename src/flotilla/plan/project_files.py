@@ -4,7 +4,7 @@
 """Decides which volumes with files of the project are data, and checks those files. Pure.
 
 Such a volume is only a copy until a container writes to it, so its service may run anywhere and start first. From then
-on the cluster has a record of it (``fleetd/engine/written.py``), and it is data like any other volume.
+on the cluster has a record of it (``fleetd/leader/written.py``), and it is data like any other volume.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from ..common.machine_calls import ListResources
-from ..common.machine_requests import MachineReport
-from ..common.releases import ClusterState
+from ..messages.machine_calls import ListResources
+from ..messages.machine_requests import MachineReport
+from ..messages.releases import ClusterState
 from ..spec.deployment import Deployment
 from ..spec.project_files import FILE, TREE_NAME, ProjectFiles, find_tree_error
 from ..spec.service import Service

@@ -15,11 +15,14 @@ from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 from ..common import codec
-from ..common.image_names import is_kept_name
-from ..common.machine_requests import MachineReport
 from ..common.network import DRAIN_SECONDS, ApplicationNetwork, Route
-from ..common.protection import RestorePlan
-from ..common.releases import (
+from ..common.unit.file import requirements, runs_once
+from ..common.unit.name import expand
+from ..common.unit.records import BUILT, FILES
+from ..messages.image_names import is_kept_name
+from ..messages.machine_requests import MachineReport
+from ..messages.protection import RestorePlan
+from ..messages.releases import (
     CREATE,
     REMOVE,
     UPDATE,
@@ -32,10 +35,7 @@ from ..common.releases import (
     StoredUnit,
     image_label,
 )
-from ..common.unit.file import requirements, runs_once
-from ..common.unit.name import expand
-from ..common.unit.records import BUILT, FILES
-from ..common.volumes import Volume
+from ..messages.volumes import Volume
 from ..spec import secret_uses
 from ..spec.container import ContainerConfig, list_changes, map_texts
 from ..spec.deployment import Deployment

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..client.service_names import short_name
-from ..common.releases import DEPLOYED, MONITORING, ROLLED_BACK, ClusterState, ReleaseStatus
+from ..messages.releases import DEPLOYED, MONITORING, ROLLED_BACK, ClusterState, ReleaseStatus
+from ..messages.service_names import short_name
 from .errors import PlanError
 
 

@@ -10,9 +10,9 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from urllib.parse import quote
 
-from ..client.secrets import SECRET_NAME, VALUE_MAX, SecretChange, find_placeholders
 from ..common import codec
-from ..common.releases import Release
+from ..messages.releases import Release
+from ..messages.secrets import SECRET_NAME, VALUE_MAX, SecretChange, find_placeholders
 from ..spec import secret_uses
 from ..spec.deployment import Deployment
 from .errors import PlanError

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import ip_network
 
 from ..common.network import Route, allowed_values
-from ..common.releases import ClusterState
+from ..messages.releases import ClusterState
 from ..spec.deployment import Deployment
 from ..spec.proxy import HTTP, SHARED
 from .errors import Conflict

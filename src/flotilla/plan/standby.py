@@ -9,10 +9,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from ..common.releases import ClusterState
 from ..common.unit.file import requirements
 from ..common.unit.records import FILES
-from ..common.volumes import is_folder
+from ..messages.releases import ClusterState
+from ..messages.volumes import is_folder
 from ..spec import standby
 from ..spec.deployment import Deployment
 from ..spec.service import Service

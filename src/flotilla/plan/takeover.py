@@ -11,11 +11,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from ..client.service_names import service_name
-from ..common.machine_calls import ListResources
-from ..common.machine_requests import MachineReport
-from ..common.releases import ClusterState
-from ..common.volumes import is_folder
+from ..messages.machine_calls import ListResources
+from ..messages.machine_requests import MachineReport
+from ..messages.releases import ClusterState
+from ..messages.service_names import service_name
+from ..messages.volumes import is_folder
 from ..spec.deployment import Deployment
 from .data import local_mounts
 from .errors import PlanError

@@ -15,7 +15,7 @@ from ..common.network import ETCD_GATEWAY_PORT, RESOLVER_PORT
 from ..common.reserved_ports import REPLICA_PORTS
 from ..common.unit.name import APPLICATION_NAME
 from ..common.unit.records import FILE_MAX
-from ..common.volumes import VOLUME_NAME
+from ..messages.volumes import VOLUME_NAME
 from ..spec import namespaces
 from ..spec import order as _order
 from ..spec.container import ContainerConfig, list_changes, map_texts

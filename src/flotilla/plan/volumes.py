@@ -13,13 +13,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
-from ..common.machine_calls import ListResources
-from ..common.machine_requests import MachineReport
 from ..common.network import allowed_values
-from ..common.releases import ClusterState
 from ..common.unit.name import expand
 from ..common.unit.records import BUILT
-from ..common.volumes import Home, Volume, VolumeIndex, advise_on_loss, is_folder, overlaps
+from ..messages.machine_calls import ListResources
+from ..messages.machine_requests import MachineReport
+from ..messages.releases import ClusterState
+from ..messages.volumes import Home, Volume, VolumeIndex, advise_on_loss, is_folder, overlaps
 from ..spec.deployment import Deployment
 from ..spec.service import Service
 from . import data, project_files

@@ -11,10 +11,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
-from ..client.errors import VersionError
 from ..common import codec, protocol
-from ..common.protection import without_credentials
 from ..common.unit.records import FILES
+from ..messages.errors import VersionError
+from ..messages.protection import without_credentials
 from . import keys
 from .project_files import Entry
 from .protection import BackupSettings, VerifySettings

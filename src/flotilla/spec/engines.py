@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from ..common.machine_calls import EngineVersion
+from ..messages.machine_calls import EngineVersion
 from .container import ContainerConfig
 
 _NEVER = (999,)

@@ -14,9 +14,9 @@ import ipaddress
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
-from ..common import lego_version
-from ..common import route_syntax as syntax
 from ..common.unit.name import APPLICATION_NAME
+from ..messages import lego_version
+from ..messages import route_syntax as syntax
 from .keys import key
 
 HTTP, HTTPS = 80, 443

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from ..common import codec
-from ..common.releases import Clone, ImagePin
+from ..messages.releases import Clone, ImagePin
 from .deployment import Deployment
 
 #: Bytes of a request as JSON, with the contents of all files.

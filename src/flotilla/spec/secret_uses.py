@@ -16,8 +16,8 @@ from dataclasses import replace
 from functools import partial
 from urllib.parse import quote
 
-from ..client.secrets import find_placeholders, replace_placeholders
 from ..common import codec
+from ..messages.secrets import find_placeholders, replace_placeholders
 from .container import ContainerConfig, map_texts
 from .deployment import Deployment
 from .project_files import Entry, encode_content

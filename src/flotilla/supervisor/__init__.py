@@ -7,4 +7,4 @@ It is a process of its own, flotilla-supervisor.service, so that a restart of fl
 Containers belong to the engine, and run on while it restarts.
 """
 
-from .. import fleetd  # noqa: F401 (it keeps aiohttp from loading tables of all encodings, and has to come first)
+from .. import runtime  # noqa: F401 (it has to come before aiohttp)

@@ -20,7 +20,7 @@ from weakref import WeakValueDictionary
 from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..common.network import JOINING, STARTING, STOPPING, UNHEALTHY, NetworkService, NetworkSettings
-from ..fleetd.host.docker_api import is_podman
+from ..runtime.docker_api import is_podman
 from ..spec.container import ContainerConfig, Mount
 from . import host
 from .engine import Engine, Event, RefusalError

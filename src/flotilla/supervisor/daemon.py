@@ -30,7 +30,6 @@ from urllib.parse import urlsplit
 from .. import etcd as e
 from ..common import codec
 from ..common.config import Config, ConfigError, load
-from ..common.machine_calls import decode_request
 from ..common.network import (
     PROXY_DOWN,
     SETTINGS_FILE,
@@ -41,16 +40,16 @@ from ..common.network import (
     NetworkSettings,
     Peer,
 )
-from ..common.sd_notify import notify
-from ..common.unit.faults import NETWORK, Health
-from ..fleetd.cluster.files import Cipher, FileStore
-from ..fleetd.cluster.model import Target, Unit
-from ..fleetd.host.supervisor_client import HEARTBEAT
-from ..fleetd.streams.figures import ReadFigures
-from ..fleetd.streams.link import Link as StreamLink
-from ..fleetd.streams.link import MachineCall
+from ..common.unit.faults import HEALTH_HEARTBEAT, NETWORK, Health
+from ..messages.figures import ReadFigures
+from ..messages.machine_calls import decode_request
+from ..runtime.link import Link as StreamLink
+from ..runtime.link import MachineCall
+from ..runtime.sd_notify import notify
 from ..spec.container import ContainerConfig
 from ..spec.replica import OneOff
+from ..store.files import Cipher, FileStore
+from ..store.model import Target, Unit
 from . import diagnosis, draining, resources
 from .containers import Containers
 from .engine import Engine
@@ -413,7 +412,7 @@ class Supervisor:
                 floating.list_held(),
             )
             if health != told or time.monotonic() >= due:
-                told, due = health, time.monotonic() + HEARTBEAT
+                told, due = health, time.monotonic() + HEALTH_HEARTBEAT
                 writer.write(json.dumps(codec.encode(health)).encode() + b"\n")
                 await writer.drain()
             await _within(due - time.monotonic(), changed.wait())

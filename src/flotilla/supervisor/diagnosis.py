@@ -9,10 +9,10 @@ import asyncio
 from collections.abc import Collection
 from dataclasses import replace
 
-from ..common.connections import FAILED, Attempt, Result
-from ..common.machine_calls import Connect, IdentifyFirewall, ListPorts
-from ..common.machine_requests import MachineReport, MachineRequest
 from ..common.network import READY
+from ..messages.connections import FAILED, Attempt, Result
+from ..messages.machine_calls import Connect, IdentifyFirewall, ListPorts
+from ..messages.machine_requests import MachineReport, MachineRequest
 from .network import attempts, firewall
 from .network.leases import Lease
 from .network.view import View

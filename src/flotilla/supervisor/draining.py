@@ -19,7 +19,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ..common.network import DRAIN_SECONDS, READY, DrainReport, Endpoint
-from ..fleetd.runtime.tasks import cancel_and_wait
+from ..runtime.tasks import cancel_and_wait
 from .containers import Containers
 from .guests import Guests
 from .network import proxy

@@ -17,11 +17,11 @@ from urllib.parse import quote
 
 import aiohttp
 
-from ..client.stream_calls import Command, Size
-from ..common.machine_calls import EngineVersion
 from ..common.network import BRIDGE, ENGINE_NETWORK, GATEWAY_MODE, MESH, Peer
-from ..common.volumes import OWNER_LABEL
-from ..fleetd.host.docker_api import SOCKET, is_podman
+from ..messages.machine_calls import EngineVersion
+from ..messages.stream_calls import Command, Size
+from ..messages.volumes import OWNER_LABEL
+from ..runtime.docker_api import SOCKET, is_podman
 from ..spec.container import Mount
 from .inspection import JOINS_LABEL, LEASE_LABEL, Inspection, parse_inspection
 from .network.system import succeeds

@@ -16,8 +16,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
-from ..fleetd.host.docker_api import is_podman
 from ..node import required_volumes
+from ..runtime.docker_api import is_podman
 from ..spec import engines
 from ..spec.container import ContainerConfig, Mount, merge_configs
 from ..spec.replica import OneOff, ReplicaSpec

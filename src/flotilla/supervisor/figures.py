@@ -17,9 +17,9 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from ..client.overview import SLOT_SECONDS, SLOTS, Answers, Figures, ServiceFigures, Usage
 from ..common.atomic_file import write_atomic
-from ..fleetd.streams.figures import ReadFigures, add_usages, pack_day
+from ..messages.figures import ReadFigures, add_usages, pack_day
+from ..messages.overview import SLOT_SECONDS, SLOTS, Answers, Figures, ServiceFigures, Usage
 from . import host
 from .network import proxy
 from .network.leases import Lease

@@ -9,7 +9,7 @@ import os
 import shutil
 from collections.abc import Collection
 
-from ..common.volumes import covers
+from ..messages.volumes import covers
 from ..spec.container import Mount
 from ..spec.project_files import ProjectFiles
 from . import host

@@ -17,8 +17,8 @@ from pathlib import Path
 from typing import TypeVar
 
 from ..common.atomic_file import write_atomic
-from ..common.volumes import MARKER, UNRECORDED
-from ..fleetd.host.docker_api import is_podman
+from ..messages.volumes import MARKER, UNRECORDED
+from ..runtime.docker_api import is_podman
 from ..spec.container import Mount
 from ..spec.project_files import ProjectFiles
 from ..spec.replica import ReplicaSpec

@@ -11,8 +11,8 @@ import logging
 import os
 from weakref import WeakValueDictionary
 
-from ..common.image_names import kept_name
 from ..common.layout import installed
+from ..messages.image_names import kept_name
 from ..spec.replica import ReplicaSpec
 from . import host
 from .engine import Engine

@@ -17,7 +17,7 @@ from pathlib import Path
 from .. import etcd as e
 from ..common.layout import UNIT_FILES
 from ..common.unit.records import FILES
-from ..fleetd.cluster.model import INACTIVE, Target, Unit
+from ..store.model import INACTIVE, Target, Unit
 from . import calls, files, host
 from .factory import Factory
 from .replica import Replica

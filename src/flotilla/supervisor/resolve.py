@@ -18,7 +18,7 @@ from ..common.journal import UNIT_FIELD
 from ..common.layout import RUNTIME, installed
 from ..common.unit.name import expand, instance_of
 from ..common.unit.records import FILES
-from ..fleetd.host.docker_api import is_podman
+from ..runtime.docker_api import is_podman
 from ..spec.container import ContainerConfig, Mount, map_texts
 from ..spec.replica import SECRET_PREFIX, ReplicaSpec, reveal_secrets
 from . import files, host, volume_parts

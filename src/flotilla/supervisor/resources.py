@@ -11,9 +11,9 @@ import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
-from ..common.machine_calls import Resources
-from ..common.machine_requests import Listener
-from ..common.volumes import UNRECORDED
+from ..messages.machine_calls import Resources
+from ..messages.machine_requests import Listener
+from ..messages.volumes import UNRECORDED
 from ..node.foreign_containers import describe_foreign, is_foreign
 from .engine import Engine, Json
 from .network.system import run

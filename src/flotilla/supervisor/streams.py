@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Answers the streams about replicas: exec, run, cp and port-forward (``client/stream_calls.py``), and figures."""
+"""Answers the streams about replicas: exec, run, cp and port-forward (``messages/stream_calls.py``), and figures."""
 
 from __future__ import annotations
 
@@ -15,18 +15,9 @@ from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import NamedTuple
 
-from ..client import stream_calls as calls
-from ..fleetd.streams.figures import ReadFigures
-from ..fleetd.streams.link import (
-    Channel,
-    MachineCall,
-    answer,
-    discard_input,
-    pass_input,
-    run_beside,
-    send_output,
-    write_input,
-)
+from ..messages import stream_calls as calls
+from ..messages.figures import ReadFigures
+from ..runtime.link import Channel, MachineCall, answer, discard_input, pass_input, run_beside, send_output, write_input
 from ..spec.container import ContainerConfig
 from ..spec.replica import OneOff, ReplicaSpec
 from .containers import is_alive

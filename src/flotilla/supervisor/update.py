@@ -15,8 +15,8 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from ..fleetd.cluster.files import is_versioned
 from ..spec.replica import BY_PORTS, STOP_FIRST, ReplicaSpec
+from ..store.files import is_versioned
 from .calls import Call
 from .factory import Wanted, read_spec
 from .inspection import NAME_LABEL, Inspection

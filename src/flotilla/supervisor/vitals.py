@@ -16,8 +16,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from ..common.unit.faults import DISK, ENGINE, MEMORY, NETWORK
-from ..common.volumes import POOL_FOLDER, POOL_UNIT, size_text
-from ..fleetd.host.docker_api import SOCKET, is_podman
+from ..messages.volumes import POOL_FOLDER, POOL_UNIT, size_text
+from ..runtime.docker_api import SOCKET, is_podman
 from . import host
 from .engine import Engine
 from .network.system import succeeds

@@ -13,7 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 from urllib.parse import quote, unquote
 
-from ..common.machine_calls import EngineVersion
+from ..messages.machine_calls import EngineVersion
 from ..node import subfolders
 from ..spec import engines
 from ..spec.container import Mount

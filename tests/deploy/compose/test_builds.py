@@ -14,12 +14,12 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from flotilla.client.errors import CtlError
 from flotilla.compose import builds
 from flotilla.compose.context import pack
 from flotilla.compose.report import Project, Report
 from flotilla.compose.source import Source
 from flotilla.deploy.build import stream_build
+from flotilla.messages.errors import CtlError
 
 
 def packed(folder: pathlib.Path, **more: t.Any) -> list[str]:

@@ -17,14 +17,14 @@ import pytest
 from support.compose_files import Files, without_defaults
 from support.planning import after, report, service_plan
 
-from flotilla.common.machine_requests import Image, Listener
-from flotilla.common.volumes import Volume
 from flotilla.compose import install
 from flotilla.compose.keys import KEYS, above
-from flotilla.fleetd.cluster.files import check as check_file
+from flotilla.messages.machine_requests import Image, Listener
+from flotilla.messages.volumes import Volume
 from flotilla.plan.data import find_metadata_errors
 from flotilla.spec.container import ContainerConfig, Mount, Port, Ulimit
 from flotilla.spec.service import Constraints, Service
+from flotilla.store.files import check as check_file
 
 
 def test_dollar_signs_are_what_they_are_in_the_file(files: Files) -> None:

@@ -10,8 +10,8 @@ import pytest
 from support.compose_files import Files, Plan
 from support.planning import after, report, service_plan
 
-from flotilla.common.machine_calls import EngineVersion, IdentifyEngine
-from flotilla.common.machine_requests import Image
+from flotilla.messages.machine_calls import EngineVersion, IdentifyEngine
+from flotilla.messages.machine_requests import Image
 from flotilla.spec.container import ContainerConfig
 from flotilla.supervisor.create_request import build_request, inherit_health_check
 

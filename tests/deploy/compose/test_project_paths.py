@@ -12,9 +12,9 @@ import pytest
 from support.compose_files import Files
 from support.planning import Planned, StillCluster, after, report
 
-from flotilla.common.releases import ClusterState
-from flotilla.common.volumes import Volume
 from flotilla.compose import trees
+from flotilla.messages.releases import ClusterState
+from flotilla.messages.volumes import Volume
 from flotilla.plan.release import plan_rollback, plan_scale
 from flotilla.plan.validation import validate
 from flotilla.spec.container import ContainerConfig, Mount

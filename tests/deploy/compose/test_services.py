@@ -12,10 +12,10 @@ import pytest
 from support.compose_files import without_defaults
 from support.planning import service_plan
 
-from flotilla.common.machine_requests import Image
 from flotilla.compose import jobs, services
 from flotilla.compose.report import Project
 from flotilla.compose.source import Source
+from flotilla.messages.machine_requests import Image
 from flotilla.spec.container import ContainerConfig, Gpus, Mount
 from flotilla.spec.run_options import parse_arguments
 

@@ -12,12 +12,12 @@ import pytest
 from support.commands import ROOT
 from support.compose_files import Files
 
-from flotilla.client.secrets import make_placeholder
 from flotilla.compose import source
 from flotilla.compose.documents import parse_documents
 from flotilla.compose.program import Compose
 from flotilla.deploy.errors import RefusedError
 from flotilla.deploy.sources import Sources
+from flotilla.messages.secrets import make_placeholder
 
 SERVICE = {"image": "x", "command": "serve ${WORD:-changeme}"}
 SERVICES = f"services:\n  web: {json.dumps(SERVICE)}\n"

@@ -43,11 +43,11 @@ def note(done: asyncio.Task[bool]) -> None:
 
 
 def apply() -> None:
-    from flotilla.fleetd.engine import engine
+    from flotilla.fleetd.leader import loop
 
-    commit = engine.Engine._commit
+    commit = loop.LeaderLoop._commit
 
-    async def slow_commit(self: engine.Engine, batch: Sequence[engine.Write]) -> bool:
+    async def slow_commit(self: loop.LeaderLoop, batch: Sequence[loop.Write]) -> bool:
         if not is_held():
             return await commit(self, batch)
         mark()
@@ -73,10 +73,10 @@ def apply() -> None:
                     await asyncio.sleep(1.0)
                 yield batch
 
-    begin = engine.Engine.__init__
+    begin = loop.LeaderLoop.__init__
 
-    def slow_begin(self: engine.Engine, client: Any, *rest: Any, **named: Any) -> None:
+    def slow_begin(self: loop.LeaderLoop, client: Any, *rest: Any, **named: Any) -> None:
         begin(self, LateWatch(client), *rest, **named)
 
-    engine.Engine._commit = slow_commit
-    engine.Engine.__init__ = slow_begin
+    loop.LeaderLoop._commit = slow_commit
+    loop.LeaderLoop.__init__ = slow_begin

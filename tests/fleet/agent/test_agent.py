@@ -20,7 +20,9 @@ from flotilla.fleetd.agent import agent as agents
 from flotilla.fleetd.agent import states
 from flotilla.fleetd.agent.local import Local, Step, Way, next_step, way_to
 from flotilla.fleetd.agent.states import GATHER_STATES
-from flotilla.fleetd.cluster.model import (
+from flotilla.fleetd.host.systemd import MANAGER, MANAGER_PATH, ActiveState, Ended, Systemd
+from flotilla.runtime.clock import now
+from flotilla.store.model import (
     Assignment,
     JobState,
     UnitState,
@@ -29,9 +31,7 @@ from flotilla.fleetd.cluster.model import (
     encode_assignment,
     encode_state,
 )
-from flotilla.fleetd.cluster.presence import Lease
-from flotilla.fleetd.host.systemd import MANAGER, MANAGER_PATH, ActiveState, Ended, Systemd
-from flotilla.fleetd.runtime.clock import now
+from flotilla.store.presence import Lease
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 TEXT = "[Service]\nExecStart=/bin/true\n"

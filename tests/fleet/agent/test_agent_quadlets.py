@@ -14,9 +14,9 @@ from flotilla.common.unit.file import parse_unit
 from flotilla.common.unit.quadlet import Options, quadlet_options, with_parts
 from flotilla.fleetd.agent import quadlets
 from flotilla.fleetd.agent.quadlets import Quadlets
-from flotilla.fleetd.cluster.model import Assignment, JobState
 from flotilla.fleetd.fence_command import fence
 from flotilla.fleetd.host.systemd import Ended
+from flotilla.store.model import Assignment, JobState
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 GENERATOR = r"""#!/bin/sh

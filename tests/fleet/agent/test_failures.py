@@ -8,11 +8,11 @@ import asyncio
 
 import pytest
 
-from flotilla.common.releases import SECTION
 from flotilla.common.unit.file import parse_unit
 from flotilla.fleetd.agent import failures
-from flotilla.fleetd.cluster.model import Assignment, UnitState
 from flotilla.fleetd.host.systemd import ActiveState
+from flotilla.messages.releases import SECTION
+from flotilla.store.model import Assignment, UnitState
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 NAME = "web@1.service"

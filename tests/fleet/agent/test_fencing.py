@@ -14,8 +14,8 @@ from support.commands import ROOT
 
 from flotilla.fleetd.fence_command import fence, fence_later, must_fence
 from flotilla.fleetd.main import main
-from flotilla.fleetd.runtime.clock import now
-from flotilla.fleetd.runtime.state_files import StateFiles
+from flotilla.runtime.clock import now
+from flotilla.runtime.state_files import StateFiles
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 

@@ -11,13 +11,13 @@ import pytest
 from fakes import Rig
 from support.wait import wait_async
 
-from flotilla.fleetd.cluster.files import FileStore
-from flotilla.fleetd.cluster.model import Assignment
 from flotilla.fleetd.fence_command import fence
 from flotilla.fleetd.host.systemd import ActiveState
 from flotilla.plan.render.units import units_of
 from flotilla.spec.deployment import Deployment
 from flotilla.spec.service import Service
+from flotilla.store.files import FileStore
+from flotilla.store.model import Assignment
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 DB = Service(name="db", image="db", data=("data",), standby_seconds=30)

@@ -28,9 +28,9 @@ from flotilla.fleetd.api import answers, app, handlers, streams
 from flotilla.fleetd.api.access import Client, Role, client_of
 from flotilla.fleetd.api.connections import Connections
 from flotilla.fleetd.api.registry import Event
-from flotilla.fleetd.cluster.model import JobState, Target, Unit, UnitState
-from flotilla.fleetd.cluster.services import ServiceRegistry
-from flotilla.fleetd.runtime.metrics import Metrics
+from flotilla.runtime.metrics import Metrics
+from flotilla.store.model import JobState, Target, Unit, UnitState
+from flotilla.store.services import ServiceRegistry
 
 HELLO = [{"section": "Service", "name": "ExecStart", "value": "/bin/sleep infinity"}]
 JSON = ("application/json",)

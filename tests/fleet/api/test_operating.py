@@ -14,9 +14,9 @@ from support.wait import wait
 
 from flotilla.common.unit.option import UnitOption
 from flotilla.fleetd.api.access import Role, role_of
-from flotilla.fleetd.cluster.model import Target, Unit
 from flotilla.fleetd.cluster.remote_exec import Answer, Request
-from flotilla.fleetd.engine.rebalance import Move
+from flotilla.fleetd.leader.rebalance import Move
+from flotilla.store.model import Target, Unit
 
 HERE, THERE = MACHINES[0].id, MACHINES[1].id
 

@@ -15,9 +15,9 @@ from support import debian
 from support.haproxy import running_haproxy
 from support.namespaces import Namespace
 
-from flotilla.common import connections as c
-from flotilla.common.connections import Attempt, Firewall, Result
 from flotilla.common.network import NetworkSettings, Route
+from flotilla.messages import connections as c
+from flotilla.messages.connections import Attempt, Firewall, Result
 from flotilla.supervisor.network import attempts, firewall, floating, haproxy
 from flotilla.supervisor.network.view import View
 

@@ -16,16 +16,8 @@ from flotilla import etcd as e
 from flotilla.common.config import Config
 from flotilla.common.network import STARTING, STOPPING, AwaitedReplica, Endpoints
 from flotilla.common.unit.records import MOVING
-from flotilla.fleetd.cluster.model import (
-    Target,
-    Unit,
-    UnitState,
-    encode_record,
-    encode_state,
-    encode_target,
-    encode_unit,
-)
-from flotilla.fleetd.runtime.tasks import cancel_and_wait
+from flotilla.runtime.tasks import cancel_and_wait
+from flotilla.store.model import Target, Unit, UnitState, encode_record, encode_state, encode_target, encode_unit
 from flotilla.supervisor.network import awaited
 from flotilla.supervisor.network.leases import Lease
 from flotilla.supervisor.network.registry import Registry

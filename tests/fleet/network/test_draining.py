@@ -15,8 +15,8 @@ from support.wait import wait_async
 from flotilla import etcd as e
 from flotilla.common.config import Config
 from flotilla.common.network import READY, STARTING, STOPPING, ApplicationNetwork, DrainReport, Endpoint, NetworkService
-from flotilla.fleetd.cluster.model import Target, Unit, encode_record, encode_target, encode_unit
-from flotilla.fleetd.runtime.tasks import cancel_and_wait
+from flotilla.runtime.tasks import cancel_and_wait
+from flotilla.store.model import Target, Unit, encode_record, encode_target, encode_unit
 from flotilla.supervisor import draining, host
 from flotilla.supervisor.containers import Containers
 from flotilla.supervisor.engine import Engine

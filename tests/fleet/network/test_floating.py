@@ -17,7 +17,7 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._host.facts impor
 from support import debian
 from support.namespaces import Namespace
 
-from flotilla.client.errors import CtlError
+from flotilla.messages.errors import CtlError
 from flotilla.node import floating
 from flotilla.supervisor.network.floating import list_held
 

@@ -10,7 +10,7 @@ import pytest
 from network_views import API, replica, view
 
 from flotilla.common.network import UNHEALTHY, ApplicationNetwork, Route, RouteOptions
-from flotilla.fleetd.cluster.services import Announcement
+from flotilla.store.services import Announcement
 from flotilla.supervisor.network import haproxy
 
 SHOP = Route("front", 80, "api", "api", 8080, host="shop.example")

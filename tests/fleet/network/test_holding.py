@@ -21,7 +21,7 @@ from support.haproxy import start_haproxy
 from support.wait import wait_async
 
 from flotilla.common.network import ApplicationNetwork, NetworkService, Route, RouteOptions
-from flotilla.fleetd.runtime.tasks import cancel_and_wait
+from flotilla.runtime.tasks import cancel_and_wait
 from flotilla.supervisor.network import haproxy, holding, proxy
 from flotilla.supervisor.network.resolver import Resolver
 from flotilla.supervisor.network.view import View

@@ -17,7 +17,7 @@ from support.wait import wait_async
 from flotilla import etcd as e
 from flotilla.common.config import Config
 from flotilla.common.network import ApplicationNetwork, Endpoints, NetworkService, Peer
-from flotilla.fleetd.cluster.model import Machine, encode_machine, encode_record
+from flotilla.store.model import Machine, encode_machine, encode_record
 from flotilla.supervisor.network import rules
 from flotilla.supervisor.network.registry import Registry, free_subnet
 from flotilla.supervisor.network.view import View

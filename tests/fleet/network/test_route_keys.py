@@ -28,11 +28,11 @@ from support.nginx import running_nginx
 from support.wait import wait
 
 from flotilla.common.network import ApplicationNetwork, certificate_file
-from flotilla.common.releases import certificates_group
-from flotilla.fleetd.cluster.services import Announcement
+from flotilla.messages.releases import certificates_group
 from flotilla.plan.render import proxy as render
 from flotilla.spec import proxy as spec
 from flotilla.spec.deployment import read_descriptions
+from flotilla.store.services import Announcement
 from flotilla.supervisor.network import haproxy, proxy
 
 CLIENT, FRIEND, BALANCER, TCP_BALANCER = "127.0.0.1", "127.0.0.2", "127.0.0.3", "127.0.0.4"

@@ -28,7 +28,7 @@ from support.etcd import free_port
 from support.haproxy import running_haproxy
 
 from flotilla.common.network import Route, RouteOptions
-from flotilla.fleetd.cluster.services import Announcement
+from flotilla.store.services import Announcement
 from flotilla.supervisor.network import haproxy
 
 SEED, COUNT = 5, 1500

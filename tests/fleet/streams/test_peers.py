@@ -15,14 +15,14 @@ from support.etcd import EtcdProcess
 from support.wait import wait_async
 
 from flotilla.etcd import Etcd, EtcdError, op_delete, op_put
-from flotilla.fleetd.cluster.keys import Keys
-from flotilla.fleetd.cluster.model import Machine, encode_machine
 from flotilla.fleetd.cluster.remote_exec import Request
-from flotilla.fleetd.runtime.tasks import cancel_and_wait
-from flotilla.fleetd.streams.link import MachineCall
 from flotilla.fleetd.streams.peers import Identity, Peers
 from flotilla.fleetd.streams.server import StreamServer
 from flotilla.fleetd.streams.unit_journal import read_journal
+from flotilla.runtime.link import MachineCall
+from flotilla.runtime.tasks import cancel_and_wait
+from flotilla.store.keys import Keys
+from flotilla.store.model import Machine, encode_machine
 
 A, B = "a" * 32, "b" * 32
 

@@ -10,6 +10,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 ENGINE, DISK, NETWORK, MEMORY, SYSTEMD = KINDS = "engine", "disk", "network", "memory", "systemd"
+#: Seconds after which a supervisor repeats its :class:`Health`.
+HEALTH_HEARTBEAT = 10.0
 
 
 @dataclass(frozen=True)

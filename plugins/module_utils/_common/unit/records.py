@@ -9,7 +9,7 @@ Without imports that take long: ``fleetctl`` is a new process for each command.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from .option import UnitOption
@@ -132,3 +132,24 @@ class Machine(NamedTuple):
     def is_called(self, text: str) -> bool:
         """Whether this is its name, with or without the domain, its address, or how its id begins."""
         return self.id.startswith(text) or text in (self.name, self.name.partition(".")[0], self.primary_ip)
+
+
+def choose_machine(machines: Sequence[Machine], wanted: str, error: type[Exception]) -> Machine:
+    """Return the machine that is called so, by its name, its address or how its id begins.
+
+    :param error: is raised when none is, or more than one
+    """
+    matches = [machine for machine in machines if machine.is_called(wanted)]
+    if len(matches) == 1:
+        return matches[0]
+    known = ", ".join(f"{machine.id[:8]} {machine.name}".strip() for machine in matches or machines) or "none"
+    if matches:
+        raise error(f"machine {wanted!r} may be several ({known}); give the id, or more of it")
+    raise error(f"machine {wanted!r} is not one of the fleet's ({known}); check that it is up and its fleetd runs")
+
+
+def with_names(text: str, machines: Iterable[Machine]) -> str:
+    """Return a text of fleetd in which machines are called as people know them."""
+    for machine in machines:
+        text = text.replace(machine.id, machine.name or machine.id[:8])
+    return text

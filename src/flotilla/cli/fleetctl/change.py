@@ -12,7 +12,6 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from ...client.errors import CtlError, UsageError
 from ...client.session import Session, err, mangle, out
 from ...client.wait import Outcome, Waiter, judge, read
 from ...common.unit.claim import collision
@@ -43,6 +42,7 @@ from ...common.unit.progress import DONE, ENDED, FAILED, Goal
 from ...common.unit.quadlet import dependencies, implied_by, quadlet_options, references, service_of, triggered
 from ...common.unit.records import Unit
 from ...common.unit.resources import bundle, providers_first, providers_of, quadlet_warnings, usage_of
+from ...messages.errors import CtlError, UsageError
 from .names import can_be_created, listed, resolve, similar
 from .quadlet_files import upload
 
@@ -369,7 +369,7 @@ def _digests(session: Session, plans: Sequence[ChangePlan]) -> dict[str, str]:
     """What machines will have of Quadlets that get a new version of a part, by which alone they may restart."""
     if not any(plan.write is not None and plan.stored is not None and is_part(plan.name) for plan in plans):
         return {}
-    from ...fleetd.cluster.model import digest_of  # takes long to load
+    from ...store.model import digest_of  # takes long to load
 
     contents = {unit.name: unit.options for unit in session.client.units()}
     contents.update((plan.name, tuple(plan.options)) for plan in plans)

@@ -13,11 +13,11 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from ...client.errors import CtlError, UsageError
 from ...client.session import Session, err, out
 from ...common.unit.file import SECTION, UnitFileError, check_requirements, numbered_options, requirements
 from ...common.unit.name import ALL_TYPES, UnitNameError, validate_unit_name
 from ...common.unit.option import UnitOption
+from ...messages.errors import CtlError, UsageError
 
 VARIABLE = "fleet_coreos_compat"
 

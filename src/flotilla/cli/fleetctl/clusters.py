@@ -13,11 +13,11 @@ import re
 import shlex
 from pathlib import Path
 
-from ...client.access_keys import is_key
-from ...client.errors import CtlError, UsageError
 from ...client.flags import Flag, Options, variable_of
 from ...client.session import Session, out
 from ...common.atomic_file import write_atomic
+from ...messages.access_keys import is_key
+from ...messages.errors import CtlError, UsageError
 from .commands import ENVIRONMENT, GLOBAL_FLAGS
 from .table import render
 

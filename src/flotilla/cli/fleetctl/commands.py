@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from ...client.errors import UsageError
 from ...client.flags import Flag, Options
+from ...messages.errors import UsageError
 
 ENVIRONMENT = "FLEETCTL_"  # what the names of variables with flags of all commands begin with
 

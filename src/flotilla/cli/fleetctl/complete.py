@@ -14,11 +14,11 @@ import os
 import re
 from collections.abc import Iterable
 
-from ...client.errors import CtlError, UsageError
 from ...client.flags import Flag, Options, Parser
 from ...client.session import Session, names_of, out
 from ...common.unit.name import ALL_TYPES
 from ...common.unit.records import Unit
+from ...messages.errors import CtlError, UsageError
 from .clusters import names as clusters
 from .commands import COMMANDS, GLOBAL_FLAGS, find_command
 from .main import complete_options

@@ -13,9 +13,9 @@ import time
 from contextlib import closing
 from typing import Any, NamedTuple
 
-from ...client.errors import CtlError, UsageError
 from ...client.session import Session, tell
 from ...common.unit.records import Machine, Unit, UnitState
+from ...messages.errors import CtlError, UsageError
 from .watch import RETRY, still_gone
 
 Json = dict[str, Any]

@@ -10,13 +10,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from ...client.errors import CtlError, UsageError
 from ...client.session import Session, out
 from ...common.unit.name import is_part, is_quadlet
 from ...common.unit.progress import DONE, WAITING, Goal, progress
 from ...common.unit.records import Machine, Unit, UnitState
-from ...fleetd.cluster import model
-from ...fleetd.engine.host import Host
+from ...fleetd.leader.host import Host
+from ...messages.errors import CtlError, UsageError
+from ...store import model
 from .remote import find
 
 Figures = Mapping[str, Any]

@@ -20,7 +20,6 @@ from datetime import datetime
 from typing import NamedTuple
 
 from ...client.api import ASK_TIMEOUT, Answer, Stream
-from ...client.errors import CtlError, UsageError
 from ...client.flags import Options
 from ...client.session import Session, err, mangle
 from ...client.ssh import as_root
@@ -30,6 +29,7 @@ from ...common.unit.events import SETTLE, taken
 from ...common.unit.name import is_instance, is_part, is_template, prefix_of, template_of
 from ...common.unit.quadlet import service_of
 from ...common.unit.records import Unit
+from ...messages.errors import CtlError, UsageError
 from .remote import (
     JOURNAL_GROUPS,
     RemoteCommand,

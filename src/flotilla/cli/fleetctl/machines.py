@@ -13,13 +13,13 @@ from contextlib import ExitStack, closing
 from typing import Any
 
 from ...client import wait
-from ...client.errors import CtlError, UsageError
-from ...client.service_names import name_in_cluster
 from ...client.session import Session, err, out
 from ...common.unit.name import is_machine_id
 from ...common.unit.progress import DONE, ENDED, FAILED, UNPLACED, WAITING, Goal, Patience, Progress, progress
 from ...common.unit.records import Machine, Unit, UnitState
 from ...common.unit.relocation import POSSIBLE, Outcome, Relocation
+from ...messages.errors import CtlError, UsageError
+from ...messages.service_names import name_in_cluster
 from .show import metadata_text
 from .table import Column, Columns, fields_of, to_text
 

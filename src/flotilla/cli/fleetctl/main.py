@@ -16,8 +16,8 @@ import sys
 from collections.abc import Callable, Mapping
 
 from ... import __version__
-from ...client.errors import CtlError, UsageError
 from ...client.flags import Options, Parser, from_environment
+from ...messages.errors import CtlError, UsageError
 from .commands import COMMANDS, ENVIRONMENT, GLOBAL_FLAGS, NEUTRAL, find_command
 
 

@@ -9,10 +9,10 @@ import os
 import re
 from collections.abc import Collection, Iterable
 
-from ...client.errors import CtlError
 from ...client.session import Session, mangle
 from ...common.unit.name import ALL_TYPES, append_suffix, is_instance, is_part, is_template, prefix_of, template_of
 from ...common.unit.records import Unit
+from ...messages.errors import CtlError
 
 CANDIDATES = 20  # names that an error lists
 

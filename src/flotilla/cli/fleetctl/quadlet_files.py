@@ -11,7 +11,6 @@ import re
 from collections.abc import Sequence
 
 from ...client.api import Client
-from ...client.errors import CtlError
 from ...common.unit.name import is_quadlet, is_template, prefix_of
 from ...common.unit.option import UnitOption
 from ...common.unit.quadlet import (
@@ -25,6 +24,7 @@ from ...common.unit.quadlet import (
 )
 from ...common.unit.records import FILE_MAX, FILES
 from ...common.unit.resources import kube_marks
+from ...messages.errors import CtlError
 
 SECRETS = "secrets"
 """The folder beside a Quadlet, and the group of the cluster's files, in which a secret is looked for by its name."""

@@ -19,7 +19,6 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from ...client.api import ASK_TIMEOUT, Answer
-from ...client.errors import CtlError, UsageError
 from ...client.flags import Parser
 from ...client.session import Session, err, local_machine_id, mangle
 from ...client.ssh import ANY_GROUP, Ssh, as_root, call, no_program
@@ -27,6 +26,7 @@ from ...common.unit.name import ALL_TYPES, REMOVED_TYPES, expand, is_part, is_qu
 from ...common.unit.quadlet import contents_of, podman_name, service_of
 from ...common.unit.records import Machine, Unit
 from ...common.unit.resources import bundle, providers_of
+from ...messages.errors import CtlError, UsageError
 from .commands import COMMANDS
 from .names import find_units, instances, listed, resolve
 

@@ -6,12 +6,12 @@
 from __future__ import annotations
 
 from ...client import wait
-from ...client.errors import CtlError, UsageError
 from ...client.session import Session, err, mangle
 from ...client.ssh import as_root
 from ...common.unit.progress import Goal
 from ...common.unit.quadlet import restart_command, service_of
 from ...common.unit.records import Unit
+from ...messages.errors import CtlError, UsageError
 from .change import finish, no_such_unit
 from .names import instances, resolve
 from .remote import PlacedUnit, RemoteCommand, each_machine, places, send, split_place

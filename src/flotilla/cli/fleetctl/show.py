@@ -16,9 +16,9 @@ from operator import attrgetter, itemgetter
 from typing import NamedTuple
 
 from ...client.api import place_of
-from ...client.errors import CtlError
 from ...client.session import Session, err, mangle, short_id
 from ...common.unit.records import Machine, Unit, UnitState
+from ...messages.errors import CtlError
 from .names import find_units, listed
 from .table import Column, Columns, fields_of, plain, to_text
 

@@ -12,8 +12,8 @@ import json
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
-from ...client.errors import CtlError
 from ...client.flags import Options
+from ...messages.errors import CtlError
 
 _TAB = 8
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from datetime import datetime, time, timedelta
 
-from ...client.errors import UsageError
+from ...messages.errors import UsageError
 
 _SECONDS = {
     **dict.fromkeys(("s", "sec", "second", "seconds"), 1),

@@ -12,10 +12,10 @@ from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 
-from ...client.errors import CtlError, UsageError
 from ...client.session import Session, err
-from ...common.volumes import size_text
 from ...fleetd.host.usage import MACHINE
+from ...messages.errors import CtlError, UsageError
+from ...messages.volumes import size_text
 from .table import Column, Columns, fields_of, plain, to_text
 from .watch import watch
 

@@ -10,10 +10,10 @@ import sys
 import time
 from collections.abc import Callable
 
-from ...client.errors import CtlError
 from ...client.session import Session, err
 from ...client.wait import Events
 from ...common.unit.events import FIRST_LOOK
+from ...messages.errors import CtlError
 
 SETTLE = 0.1  # seconds in which changes are shown together; more when reading the list takes longer
 POLL = 2.0  # seconds between two looks at a server that has no event stream

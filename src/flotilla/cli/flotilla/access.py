@@ -14,12 +14,12 @@ from contextlib import suppress
 from dataclasses import asdict, replace
 from datetime import datetime
 
-from ...client.access import ALL, DEPLOY, AccessChange, AccessList, Key, Limits
-from ...client.access_keys import read_key
 from ...client.api import Endpoint
-from ...client.errors import CtlError, UsageError
 from ...client.key_endpoint import KeyEndpoint, try_machine
 from ...client.session import err, out
+from ...messages.access import ALL, DEPLOY, AccessChange, AccessList, Key, Limits
+from ...messages.access_keys import read_key
+from ...messages.errors import CtlError, UsageError
 from ...plan.access.grants import explain_grant
 from ...plan.access.limits import describe_limits, parse_limits
 from ...spec.protection import parse_duration

@@ -14,11 +14,11 @@ from contextlib import closing, suppress
 from pathlib import Path
 
 from ...client.api import Client
-from ...client.errors import CtlError
 from ...client.ssh import no_program
-from ...client.stream_calls import StreamCall, Target
 from ...client.streams import Stream, write_to
-from ...common.volumes import size_text
+from ...messages.errors import CtlError
+from ...messages.stream_calls import StreamCall, Target
+from ...messages.volumes import size_text
 
 _BAR = 30  # characters
 FAILED = "The copy has failed, for the reason above."

@@ -12,7 +12,7 @@ from functools import cache
 from typing import Any, NoReturn
 
 from ... import __version__
-from ...client.errors import UsageError
+from ...messages.errors import UsageError
 from ..fleetctl.commands import GLOBAL_FLAGS
 
 #: The flags that say how to reach the cluster. They are fleetctl's, as are their variables and named clusters.

@@ -12,23 +12,14 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from ...client.errors import CtlError, UnreachableError, UsageError
 from ...client.session import err, out, tell
-from ...common.protection import (
-    RESTORE,
-    VERIFY,
-    VOLUME,
-    OperationFailedError,
-    OperationRequest,
-    Protection,
-    carry_out,
-    make_request,
-)
-from ...common.volumes import BACKUP, STANDBY, VolumeStatus, advise_on_loss, list_lost, size_text, time_text
 from ...deploy import operations
 from ...deploy.application import Application
 from ...deploy.errors import RefusedError
 from ...deploy.follow import PATIENCE, await_network
+from ...messages.errors import CtlError, UnreachableError, UsageError
+from ...messages.protection import RESTORE, VERIFY, VOLUME, OperationRequest, Protection, carry_out, make_request
+from ...messages.volumes import BACKUP, STANDBY, VolumeStatus, advise_on_loss, list_lost, size_text, time_text
 from ...plan.render.files import build_backup_file
 from ..fleetctl.times import parse_time
 from .context import Context, confirm
@@ -51,8 +42,6 @@ def run_operation(context: Context, request: OperationRequest) -> None:
 
     try:
         operation = carry_out(request, context.cluster.begin_operation, read, tell)
-    except OperationFailedError as error:
-        raise CtlError(str(error)) from None
     except KeyboardInterrupt:
         err(f"\n{goes_on}")
         raise

@@ -5,9 +5,9 @@
 
 from __future__ import annotations
 
-from ...client.errors import CtlError, UsageError
 from ...client.session import out
 from ...common.unit.api import error_message
+from ...messages.errors import CtlError, UsageError
 from ..fleetctl import machines
 from ..fleetctl.commands import COMMANDS
 from .context import Context

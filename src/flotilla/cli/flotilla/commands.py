@@ -11,8 +11,8 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 
-from ...client import stream_calls as calls
 from ...client.streams import Signals, Stream, write_to
+from ...messages import stream_calls as calls
 from .context import Context
 
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 import argparse
 import contextlib
 
-from ...client.errors import CtlError, UsageError
-from ...client.service_names import short_name
 from ...client.session import out
+from ...messages.errors import CtlError, UsageError
+from ...messages.service_names import short_name
 from .arguments import parser
 from .context import Context
 

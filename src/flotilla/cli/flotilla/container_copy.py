@@ -13,12 +13,12 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from ...client.errors import CtlError, UsageError
-from ...client.service_names import list_placed, name_replica
 from ...client.session import err
-from ...client.stream_calls import IsFolder, ReadArchive, Target, WriteArchive
 from ...client.streams import Stream, write_to
 from ...common.unit.name import instance_of
+from ...messages.errors import CtlError, UsageError
+from ...messages.service_names import list_placed, name_replica
+from ...messages.stream_calls import IsFolder, ReadArchive, Target, WriteArchive
 from . import archives
 from .context import Context
 

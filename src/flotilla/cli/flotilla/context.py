@@ -14,11 +14,11 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from ...client.errors import CtlError, UsageError
 from ...client.flags import Flag, Options
 from ...client.session import Session
 from ...common.unit.name import APPLICATION_NAME
 from ...compose.project_name import find_plain_name
+from ...messages.errors import CtlError, UsageError
 from ..fleetctl.commands import GLOBAL_FLAGS, NEUTRAL
 from ..fleetctl.main import complete_options
 from .arguments import CONNECTION_FLAGS
@@ -26,9 +26,9 @@ from .arguments import CONNECTION_FLAGS
 # What only some commands need is imported where it is used: loading it all takes longer than "flotilla ps" does.
 if TYPE_CHECKING:
     from ...client.applications import Cluster
-    from ...common.releases import ClusterState
     from ...compose.config import Config
     from ...deploy.sources import Sources
+    from ...messages.releases import ClusterState
 
 
 @contextlib.contextmanager
@@ -161,13 +161,13 @@ class Context:
     @cached_property
     def state(self) -> ClusterState:
         """What the cluster has of the application. Raises CtlError if it has nothing."""
-        from ...client.service_names import require_application
+        from ...messages.service_names import require_application
 
         return require_application(self.cluster.state(self.name))
 
     def services(self, words: Sequence[str]) -> list[str]:
         """Return the cluster's names of the services that these words mean; without words, of all. Raises CtlError."""
-        from ...client.service_names import choose_services
+        from ...messages.service_names import choose_services
 
         return choose_services(self.state, words)
 

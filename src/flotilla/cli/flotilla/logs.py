@@ -12,9 +12,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 from functools import lru_cache
 
-from ...client.errors import UnreachableError, UsageError
-from ...client.logs import TAIL_MAX, Line, LogQuery, read_logs
+from ...client.logs import read_logs
 from ...client.session import err
+from ...messages.errors import UnreachableError, UsageError
+from ...messages.logs import TAIL_MAX, Line, LogQuery
 from ..fleetctl.times import parse_time
 from .context import Context
 

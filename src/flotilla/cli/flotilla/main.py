@@ -15,7 +15,7 @@ from contextlib import closing
 from functools import partial
 from importlib import import_module
 
-from ...client.errors import CtlError, UsageError
+from ...messages.errors import CtlError, UsageError
 from ..fleetctl.main import guarded
 from .arguments import parse, parser
 from .context import Context

@@ -11,16 +11,16 @@ from dataclasses import asdict, dataclass, replace
 from ipaddress import IPv4Network
 
 from ...client.applications import Cluster
-from ...client.errors import UsageError
-from ...client.service_names import short_name
 from ...client.session import err
-from ...common.connections import ANSWERED, FAILED, REFUSED, UNRESOLVED, Attempt, Result
-from ...common.machine_calls import ListPorts, ReportNetwork
-from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.network import BRIDGE, READY, RESOLVER_PORT, STARTING, UNHEALTHY, NetworkService, names_for
-from ...common.releases import ClusterState
 from ...deploy.follow import explain_unreached, find_unreached
 from ...deploy.reachability import connect
+from ...messages.connections import ANSWERED, FAILED, REFUSED, UNRESOLVED, Attempt, Result
+from ...messages.errors import UsageError
+from ...messages.machine_calls import ListPorts, ReportNetwork
+from ...messages.machine_requests import MachineReport, MachineRequest
+from ...messages.releases import ClusterState
+from ...messages.service_names import short_name
 from ...plan.addresses import SAMPLE
 from ..fleetctl.table import render, to_json
 from .context import Context

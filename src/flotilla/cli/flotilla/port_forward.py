@@ -11,11 +11,11 @@ import socket
 import threading
 from contextlib import ExitStack, suppress
 
-from ...client.errors import CtlError, UsageError
-from ...client.service_names import list_placed
 from ...client.session import err, tell
-from ...client.stream_calls import Forward, Target
 from ...client.streams import Stream
+from ...messages.errors import CtlError, UsageError
+from ...messages.service_names import list_placed
+from ...messages.stream_calls import Forward, Target
 from .context import Context
 
 _LOOPBACK = "127.0.0.1"

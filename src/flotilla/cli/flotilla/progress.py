@@ -10,11 +10,11 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 
-from ...client.service_names import short_name
 from ...client.session import err, tell
-from ...common.releases import DEPLOYING, MONITORING, REMOVE, ROLLING_BACK, Change, ReleaseStatus, ServiceProgress
 from ...deploy.apply import Options
 from ...deploy.follow import Observer
+from ...messages.releases import DEPLOYING, MONITORING, REMOVE, ROLLING_BACK, Change, ReleaseStatus, ServiceProgress
+from ...messages.service_names import short_name
 from ...plan.release import ReleasePlan
 
 QUIET_SECONDS = 10.0  # after which a log is told what a service waits for

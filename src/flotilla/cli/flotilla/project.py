@@ -9,16 +9,16 @@ import sys
 
 import yaml
 
-from ...client.errors import UnreachableError
-from ...client.secrets import show_placeholders
 from ...client.session import err, out
-from ...common import releases
-from ...common.machine_requests import MachineRequest
 from ...compose.config import Config
 from ...deploy.application import Application
 from ...deploy.apply import choose_named, narrow
 from ...deploy.build import stream_build
 from ...deploy.image_supply import ImageOptions, ImageSupply, make_inspection
+from ...messages import releases
+from ...messages.errors import UnreachableError
+from ...messages.machine_requests import MachineRequest
+from ...messages.secrets import show_placeholders
 from ...spec.container import map_texts
 from ...spec.deployment import Deployment
 from ..fleetctl.table import to_json

@@ -10,12 +10,7 @@ from collections.abc import Callable
 from dataclasses import asdict
 from functools import partial
 
-from ...client.errors import CtlError, UsageError
-from ...client.service_names import short_name
 from ...client.session import err, out
-from ...common.machine_calls import InspectImages, PullImages
-from ...common.machine_requests import MachineRequest
-from ...common.releases import MONITORING, ROLLED_BACK, Clone
 from ...deploy import operations
 from ...deploy.application import Application
 from ...deploy.apply import Options, Outcome, apply
@@ -23,6 +18,11 @@ from ...deploy.build import stream_build
 from ...deploy.follow import Observer
 from ...deploy.images import found_on, is_pinned
 from ...deploy.reachability import list_advice
+from ...messages.errors import CtlError, UsageError
+from ...messages.machine_calls import InspectImages, PullImages
+from ...messages.machine_requests import MachineRequest
+from ...messages.releases import MONITORING, ROLLED_BACK, Clone
+from ...messages.service_names import short_name
 from ...spec.protection import parse_duration
 from ...spec.request import Policy
 from ..fleetctl.table import to_json

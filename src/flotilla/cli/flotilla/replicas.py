@@ -9,16 +9,16 @@ import time
 from collections.abc import Collection, Sequence
 from functools import partial
 
-from ...client.errors import CtlError, UsageError
-from ...client.overview import SUCCEEDED, ReplicaView
-from ...client.service_names import name_replica, short_name
 from ...client.session import err, out, tell
 from ...client.wait import Waiter
-from ...common.releases import StoredUnit
 from ...common.unit.actions import program_lines
 from ...common.unit.name import name_timer
 from ...common.unit.progress import Goal
 from ...deploy.replicas import Replicas
+from ...messages.errors import CtlError, UsageError
+from ...messages.overview import SUCCEEDED, ReplicaView
+from ...messages.releases import StoredUnit
+from ...messages.service_names import name_replica, short_name
 from ..fleetctl.change import read_last_lines
 from .context import Context
 from .show import describe_run, fetch_application

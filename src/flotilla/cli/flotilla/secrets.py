@@ -12,8 +12,6 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import asdict
 
-from ...client.errors import CtlError, UsageError
-from ...client.secrets import SECRET_NAME, SecretChange
 from ...client.session import err, out
 from ...compose.extension import OURS
 from ...compose.install import ComposeError
@@ -21,6 +19,8 @@ from ...compose.program import NoFileError
 from ...compose.source import Source
 from ...deploy import operations
 from ...deploy.apply import Options
+from ...messages.errors import CtlError, UsageError
+from ...messages.secrets import SECRET_NAME, SecretChange
 from ...plan.secrets import explain_generated_backup_password
 from .context import Context, confirm
 from .progress import Progress

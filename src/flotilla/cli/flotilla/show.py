@@ -12,12 +12,12 @@ from dataclasses import asdict
 from typing import TypeVar
 from urllib.parse import urlencode
 
-from ...client.errors import CtlError
-from ...client.overview import FAILED, ApplicationView, Figures, Overview, ReplicaView, Usage
-from ...client.service_names import explain_unknown, short_name
 from ...client.session import err, out
 from ...common import codec
 from ...common.unit.api import error_message
+from ...messages.errors import CtlError
+from ...messages.overview import FAILED, ApplicationView, Figures, Overview, ReplicaView, Usage
+from ...messages.service_names import explain_unknown, short_name
 from ..fleetctl.table import render, to_json
 from .context import Context
 
@@ -99,7 +99,7 @@ def ps_command(context: Context) -> int:
 
 
 def _format_usage(usage: Usage) -> list[str]:
-    from ...common.volumes import size_text
+    from ...messages.volumes import size_text
 
     of_requests = (
         [f"{usage.errors / usage.requests:.1%}", f"{usage.latency / usage.requests * 1000:.0f} ms"]
@@ -216,7 +216,7 @@ def ls_command(context: Context) -> int:
     ]
     rows.insert(0, ["NAME", "UP", "RELEASE", "STATE", "CREATED"])
     if any(one.clone_of for one in summaries):
-        from ...common.volumes import time_text
+        from ...messages.volumes import time_text
 
         clones = (one.clone_of + f", until {time_text(one.expires)}" * bool(one.expires) for one in summaries)
         rows = [[*row, cell] for row, cell in zip(rows, ["CLONE OF", *clones], strict=True)]

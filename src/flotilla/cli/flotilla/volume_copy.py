@@ -14,14 +14,14 @@ import contextlib
 from dataclasses import replace
 from pathlib import Path
 
-from ...client.errors import CtlError, UsageError
 from ...client.session import err, out
-from ...client.stream_calls import ExportVolume, ImportVolume, Target
-from ...common.data_calls import DiscardStaged
-from ...common.machine_requests import INSPECT, MachineRequest, VolumeTask
-from ...common.protection import RESTORE, UPLOAD, VOLUME, OperationRequest, RestorePlan, make_request
-from ...common.volume_moves import matching
-from ...common.volumes import STANDBY, VOLUME_NAME, Volume, VolumeStatus, is_folder
+from ...messages.data_calls import DiscardStaged
+from ...messages.errors import CtlError, UsageError
+from ...messages.machine_requests import INSPECT, MachineRequest, VolumeTask
+from ...messages.protection import RESTORE, UPLOAD, VOLUME, OperationRequest, RestorePlan, make_request
+from ...messages.stream_calls import ExportVolume, ImportVolume, Target
+from ...messages.volume_moves import matching
+from ...messages.volumes import STANDBY, VOLUME_NAME, Volume, VolumeStatus, is_folder
 from . import archives
 from .backups import run_operation
 from .context import Context, confirm

@@ -12,14 +12,15 @@ from collections.abc import Sequence
 from contextlib import closing
 
 from ...client import wait
-from ...client.errors import CtlError
-from ...client.service_names import name_in_cluster, name_replicas
 from ...client.session import err, out, tell
-from ...common.machine_calls import RunVolumeTasks
-from ...common.machine_requests import MachineRequest, VolumeReport, VolumeTask
 from ...common.unit.progress import Goal
-from ...common.volume_moves import MoveFailedError, choose, describe, follow, list_problems
-from ...common.volumes import (
+from ...deploy.follow import await_network
+from ...messages.errors import CtlError
+from ...messages.machine_calls import RunVolumeTasks
+from ...messages.machine_requests import MachineRequest, VolumeReport, VolumeTask
+from ...messages.service_names import name_in_cluster, name_replicas
+from ...messages.volume_moves import choose, describe, follow, list_problems
+from ...messages.volumes import (
     BACKUP,
     GLOBAL,
     RECORDED,
@@ -33,7 +34,6 @@ from ...common.volumes import (
     size_text,
     time_text,
 )
-from ...deploy.follow import await_network
 from ..fleetctl.table import to_json
 from .context import Context, confirm
 from .replicas import await_goals
@@ -42,10 +42,7 @@ from .show import print_records
 
 def chosen(context: Context, statuses: Sequence[VolumeStatus], name: str, machine: str) -> VolumeStatus:
     """Return the volume that a name means, on the machine with this name or id if one is given. Raises CtlError."""
-    try:
-        return choose(statuses, name, machine, context.given_name)
-    except LookupError as error:
-        raise CtlError(str(error)) from None
+    return choose(statuses, name, machine, context.given_name)
 
 
 def do(context: Context, machine: str, *tasks: VolumeTask) -> Sequence[VolumeReport]:
@@ -183,8 +180,6 @@ def _follow_move(context: Context, plan: MovePlan, status: VolumeStatus) -> int:
     except KeyboardInterrupt:
         err(f"\nThe cluster goes on with the move. To end it: flotilla volume move --cancel {name}")
         raise
-    except MoveFailedError as error:
-        raise CtlError(str(error)) from None
     try:
         _await_units(context, plan.units)
     except CtlError as error:

@@ -27,11 +27,11 @@ from typing import NamedTuple
 from urllib.parse import parse_qs, parse_qsl, urlsplit
 
 from ...client.api import ASK_TIMEOUT, STREAM_TIMEOUT
-from ...client.errors import CtlError
 from ...client.session import Session, err, tell
 from ...client.wire import Connection, Response, WireError
 from ...common.unit.api import PREFIX, error_message
 from ...common.unit.name import APPLICATION_NAME
+from ...messages.errors import CtlError
 from .context import Context
 
 FILES = {

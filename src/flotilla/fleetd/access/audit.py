@@ -17,11 +17,11 @@ from dataclasses import replace
 from typing import Any
 
 from ... import etcd as e
-from ...client.access import ACCEPTED, REFUSED, AuditEntry
-from ..cluster.keys import Keys
-from ..cluster.model import RecordError, decode_record, encode_record
-from ..runtime.rate_limit import RateLimit
-from ..runtime.tasks import cancel_and_wait
+from ...messages.access import ACCEPTED, REFUSED, AuditEntry
+from ...runtime.rate_limit import RateLimit
+from ...runtime.tasks import cancel_and_wait
+from ...store.keys import Keys
+from ...store.model import RecordError, decode_record, encode_record
 
 log = logging.getLogger(__name__)
 

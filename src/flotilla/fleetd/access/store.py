@@ -15,10 +15,10 @@ from contextlib import aclosing, contextmanager, suppress
 from dataclasses import replace
 
 from ... import etcd as e
-from ...client.access import AccessList, Key
-from ...client.access_keys import name_key
-from ..cluster.keys import Keys
-from ..cluster.model import RecordError, decode_record, encode_record
+from ...messages.access import AccessList, Key
+from ...messages.access_keys import name_key
+from ...store.keys import Keys
+from ...store.model import RecordError, decode_record, encode_record
 
 log = logging.getLogger(__name__)
 

@@ -25,13 +25,13 @@ from ...common.layout import installed
 from ...common.unit.file import parse_unit, requirements, serialize
 from ...common.unit.name import is_quadlet
 from ...common.unit.quadlet import pod_of
-from ..cluster.files import Cipher, FileError, FileStore
-from ..cluster.keys import Keys
-from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Assignment, UnitState
-from ..cluster.presence import Lease
+from ...runtime.state_files import StateFiles
+from ...store.files import Cipher, FileError, FileStore
+from ...store.keys import Keys
+from ...store.model import INACTIVE, LAUNCHED, LOADED, Assignment, UnitState
+from ...store.presence import Lease
 from ..host import supervisor_client
 from ..host.systemd import ActiveState, Ended, StopCanceledError, Systemd, SystemdError
-from ..runtime.state_files import StateFiles
 from .assignments import Assignments
 from .failures import Failures
 from .fencing import Fence

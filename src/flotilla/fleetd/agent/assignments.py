@@ -11,8 +11,8 @@ from collections.abc import Callable
 from ... import etcd as e
 from ...common.unit.file import UnitFileError, check_requirements
 from ...common.unit.name import UnitNameError
-from ..cluster.keys import Keys
-from ..cluster.model import Assignment, RecordError, decode_assignment
+from ...store.keys import Keys
+from ...store.model import Assignment, RecordError, decode_assignment
 from .local import check_runnable
 
 log = logging.getLogger(__name__)

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Restarts unhealthy replicas, and counts the failures of replicas, so that the engine can try them elsewhere."""
+"""Restarts unhealthy replicas, and counts the failures of replicas, so that the leader can try them elsewhere."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass, replace
 
 from ...common.unit.file import runs_once
-from ..cluster.model import LAUNCHED, Assignment, Unit, UnitState
+from ...store.model import LAUNCHED, Assignment, Unit, UnitState
 from ..host.systemd import ActiveState, SystemdError
 
 log = logging.getLogger(__name__)

@@ -11,10 +11,10 @@ import math
 from collections.abc import Callable
 
 from ... import etcd as e
+from ...runtime.clock import now, trusted_until
+from ...runtime.state_files import StateFiles
 from ..host.supervisor_fence import skip_draining
 from ..host.systemd import Systemd
-from ..runtime.clock import now, trusted_until
-from ..runtime.state_files import StateFiles
 from .states import Publisher
 
 log = logging.getLogger(__name__)

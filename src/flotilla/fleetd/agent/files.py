@@ -13,7 +13,7 @@ from weakref import WeakValueDictionary
 
 from ... import etcd as e
 from ...common.atomic_file import write_atomic
-from ..cluster.files import File, FileError, FileStore, is_versioned, references
+from ...store.files import File, FileError, FileStore, is_versioned, references
 from ..host.systemd import SystemdError
 
 log = logging.getLogger(__name__)

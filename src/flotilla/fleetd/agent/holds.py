@@ -15,7 +15,7 @@ from pathlib import Path
 
 from ...common.atomic_file import write_atomic
 from ...common.unit.file import runs_once, serialize
-from ..cluster.model import Assignment, Unit
+from ...store.model import Assignment, Unit
 from .installer import Installer
 from .local import Local
 
@@ -80,4 +80,4 @@ class Holds:
             await asyncio.shield(await self._installer.systemd.start(name))
         finally:
             self._starting.discard(name)
-            self._kick(name)  # it may have ended again before the engine has seen it run
+            self._kick(name)  # it may have ended again before the leader has seen it run

@@ -17,11 +17,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from ... import etcd as e
-from ...client.overview import RUNNING, JobRun
 from ...common.layout import JOB_ENDS
 from ...common.unit.name import name_timer
-from ..cluster.jobs import JobRecord, judge_end, take_over
-from ..cluster.model import LAUNCHED, Assignment, Unit, decode_all, encode_record
+from ...messages.overview import RUNNING, JobRun
+from ...store.jobs import JobRecord, judge_end, take_over
+from ...store.model import LAUNCHED, Assignment, Unit, decode_all, encode_record
 from ..host import calendar
 from ..host.systemd import SystemdError
 from .agent import Agent

@@ -13,15 +13,15 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from ...common.releases import ORDER_SLICE
 from ...common.unit.file import UnitFileError, parse_unit, requirements, runs_once, unit_hash
 from ...common.unit.name import UnitNameError, is_part, is_quadlet, is_template, validate_unit_name
 from ...common.unit.option import UnitOption
 from ...common.unit.quadlet import implied_by, own_options, service_of, triggered
-from ..cluster.model import LAUNCHED, LOADED, Assignment, JobState, Unit, digest_of
-from ..engine.exits import read_end
+from ...messages.releases import ORDER_SLICE
+from ...runtime.state_files import StateFiles
+from ...store.model import LAUNCHED, LOADED, Assignment, JobState, Unit, digest_of
 from ..host.systemd import ActiveState
-from ..runtime.state_files import StateFiles
+from ..leader.exits import read_end
 
 log = logging.getLogger(__name__)
 

@@ -19,7 +19,7 @@ from pathlib import Path
 from ...common.atomic_file import write_atomic
 from ...common.unit.name import is_part, is_quadlet
 from ...common.unit.quadlet import local_files, refusals, services, sources
-from ..cluster.model import Assignment
+from ...store.model import Assignment
 from .states import NotUpError
 
 GENERATOR = Path("/usr/lib/systemd/system-generators/podman-system-generator")

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping
 from ...common.unit.name import is_quadlet
 from ...common.unit.option import UnitOption
 from ...common.unit.quadlet import pod_of, service_of, triggered
-from ..cluster.model import LAUNCHED, LOADED, Assignment, Unit
+from ...store.model import LAUNCHED, LOADED, Assignment, Unit
 from ..host.systemd import Ended
 from .local import Local
 

@@ -14,10 +14,10 @@ from contextlib import asynccontextmanager, contextmanager, suppress
 from ... import etcd as e
 from ...common.unit.progress import has_failed
 from ...common.unit.records import FAILED_EARLIER
-from ..cluster.model import Assignment, UnitState, encode_state
-from ..cluster.presence import Lease
+from ...runtime.rate_limit import RateLimit
+from ...store.model import Assignment, UnitState, encode_state
+from ...store.presence import Lease
 from ..host.systemd import ActiveState, Systemd, SystemdError
-from ..runtime.rate_limit import RateLimit
 from .assignments import Assignments
 from .local import LocalUnits
 
@@ -308,7 +308,7 @@ class Publisher:
     async def permit(self, name: str) -> None:
         """Say in etcd that this machine runs the unit, before it does.
 
-        The engine gives a unit to another machine only when no machine says so. The write compares the assignment, so
+        The leader gives a unit to another machine only when no machine says so. The write compares the assignment, so
         it fails (:class:`Overtaken`) when the unit was taken away meanwhile; without etcd nothing is started.
         """
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()

@@ -12,10 +12,10 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from ... import etcd as e
-from ...common.releases import JOB_FINISH_SECONDS
 from ...common.unit.name import name_timer
 from ...common.unit.quadlet import triggered
-from ..cluster.model import LAUNCHED, LOADED, Assignment
+from ...messages.releases import JOB_FINISH_SECONDS
+from ...store.model import LAUNCHED, LOADED, Assignment
 from .cut_runs import CutRuns
 from .fencing import Fence, stop_in_time
 from .holds import find_owner
@@ -31,7 +31,7 @@ RECHECK_SECONDS, RETRY_SECONDS = 0.1, 0.5
 GATHER_SECONDS, DRAINED_SECONDS = 0.5, 60.0
 #: Seconds after which it stops whatever its dependants do; units of two releases may even depend on each other.
 ORDER_SECONDS = 600.0
-#: Seconds for which a migration that has just finished stays, so that the engine sees it and does not run it again.
+#: Seconds for which a migration that has just finished stays, so that the leader sees it and does not run it again.
 REPORT_SECONDS = 3.0
 
 
@@ -189,7 +189,7 @@ class Stops:
     def has_failed_by_stop(self, name: str) -> bool:
         """Whether a replica has failed as it is being stopped, by fleetd or with the owner of its namespaces.
 
-        That is no end by itself, so the engine must not keep it from starting again.
+        That is no end by itself, so the leader must not keep it from starting again.
         """
         local, want = self._local[name], self._publisher.assignments.wanted.get(name)
         if self._states.get(name, AT_REST).active != "failed" or not local.application or local.once:

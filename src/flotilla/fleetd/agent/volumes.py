@@ -12,13 +12,13 @@ import time
 from pathlib import Path
 
 from ... import etcd as e
-from ...common.machine_calls import RunVolumeTasks
-from ...common.machine_requests import CHECK, MachineRequest, VolumeTask
 from ...common.unit.file import requirements, runs_once
 from ...common.unit.resources import data_of
-from ...common.volumes import overlaps
-from ..cluster.keys import Keys
-from ..cluster.model import Assignment, Unit, decode_volume
+from ...messages.machine_calls import RunVolumeTasks
+from ...messages.machine_requests import CHECK, MachineRequest, VolumeTask
+from ...messages.volumes import overlaps
+from ...store.keys import Keys
+from ...store.model import Assignment, Unit, decode_volume
 from ..cluster.remote_exec import ask_this_machine
 from .assignments import Assignments
 from .states import NotUpError
@@ -29,7 +29,7 @@ VALID_SECONDS = 5.0  # for which the check before a unit is installed also count
 
 
 class VolumeGuard:
-    """The engine places a unit by the records; only its machine can see that a volume has been removed or replaced.
+    """The leader places a unit by the records; only its machine can see that a volume has been removed or replaced.
 
     ``required`` gets a folder for each unit that must keep its data: see ``node/required_volumes.py``.
     """

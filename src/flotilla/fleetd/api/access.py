@@ -18,8 +18,8 @@ import struct
 from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
 
-from ...client.access import ALL
 from ...common.unit.name import quote
+from ...messages.access import ALL
 
 ORGANIZATION = "fleet:"
 

@@ -12,8 +12,8 @@ from pathlib import Path
 
 from aiohttp import web
 
-from ...client.access import AccessChange, AccessList, AuditLog
-from ...client.access_keys import make_key
+from ...messages.access import AccessChange, AccessList, AuditLog
+from ...messages.access_keys import make_key
 from ...plan.access import changes
 from ..access.store import digest_key
 from .answers import ApiError

@@ -15,7 +15,7 @@ from typing import Any
 
 from aiohttp import web
 
-from ..cluster.model import INACTIVE, LOADED, Machine, UnitState
+from ...store.model import INACTIVE, LOADED, Machine, UnitState
 from .registry import UnitView
 
 Json = dict[str, Any]

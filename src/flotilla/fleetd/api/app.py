@@ -28,13 +28,13 @@ from ...common import protocol
 from ...common.unit.name import quote
 from ...etcd import EtcdError
 from ...plan.errors import DeniedError
-from ..cluster.files import FileStore
-from ..cluster.model import RecordError
-from ..cluster.services import ServiceRegistry
-from ..engine.notices import Notice
+from ...runtime.metrics import CONTENT_TYPE as METRICS_TYPE
+from ...runtime.metrics import Metrics
+from ...store.files import FileStore
+from ...store.model import RecordError
+from ...store.services import ServiceRegistry
 from ..host import supervisor_client
-from ..runtime.metrics import CONTENT_TYPE as METRICS_TYPE
-from ..runtime.metrics import Metrics
+from ..leader.notices import Notice
 from . import viewer
 from .access import Role
 from .access_list import AccessHandlers

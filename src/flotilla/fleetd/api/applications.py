@@ -16,12 +16,12 @@ from typing import Any
 
 from aiohttp import web
 
-from ...client.errors import VersionError
-from ...client.secrets import find_placeholders
 from ...common import protocol
-from ...common.data_calls import CommitBackup, DiscardStaged, InstallVolumes, SaveVolumes, StageVolumes
-from ...common.image_names import kept_name
-from ...common.machine_calls import (
+from ...common.unit.name import APPLICATION_NAME, quote
+from ...messages.data_calls import CommitBackup, DiscardStaged, InstallVolumes, SaveVolumes, StageVolumes
+from ...messages.errors import VersionError
+from ...messages.image_names import kept_name
+from ...messages.machine_calls import (
     Connect,
     ListResources,
     RemoveContainers,
@@ -31,8 +31,8 @@ from ...common.machine_calls import (
     StopContainers,
     decode_request,
 )
-from ...common.machine_requests import INSPECT, Call, MachineReport, MachineReports, MachineRequest
-from ...common.releases import (
+from ...messages.machine_requests import INSPECT, Call, MachineReport, MachineReports, MachineRequest
+from ...messages.releases import (
     ACTIVE,
     DEPLOYED,
     DEPLOYING,
@@ -44,7 +44,7 @@ from ...common.releases import (
     ClusterState,
     certificates_group,
 )
-from ...common.unit.name import APPLICATION_NAME, quote
+from ...messages.secrets import find_placeholders
 from ...plan.access.authorization import list_held, require_grants
 from ...plan.access.names import Names
 from ...plan.access.needs import list_needs
@@ -53,8 +53,8 @@ from ...plan.release import list_served_certificates
 from ...plan.render.files import fill_backup_file, name_backup_file, read_backup_file
 from ...spec.deployment import Deployment
 from ...spec.request import REQUEST_MAX, ReleaseRequest
-from ..cluster.files import File, FileError, FileStore, is_versioned
-from ..cluster.model import Machine
+from ...store.files import File, FileError, FileStore, is_versioned
+from ...store.model import Machine
 from ..releases import history
 from ..releases.admission import Admission, Rights
 from ..releases.secrets import SecretStore
@@ -299,14 +299,12 @@ class Applications:
         return record_answer(MachineReports(tuple(map(scope.confine_report, await self.ask_machines(wanted)))))
 
     async def _read_scope(self, wanted: MachineRequest) -> MachineScope:
-        client, snapshot = get_client(), await self.store.read_snapshot("")
+        client, view = get_client(), await self.store.read_snapshot("")
         names = (
-            filter(client.sees, snapshot.image.applications)
-            if wanted.find(Connect) or wanted.find(ListResources)
-            else ()
+            filter(client.sees, view.records.applications) if wanted.find(Connect) or wanted.find(ListResources) else ()
         )
         return MachineScope(
-            client, snapshot.state, [(await self.store.read_current(snapshot.image, one))[1] for one in names]
+            client, view.state, [(await self.store.read_current(view.records, one))[1] for one in names]
         )
 
     async def ask_machines(self, wanted: MachineRequest) -> tuple[MachineReport, ...]:

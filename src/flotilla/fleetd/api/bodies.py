@@ -16,7 +16,7 @@ from aiohttp import web
 
 from ...common import codec, protocol
 from ...common.unit.name import is_machine_id, quote
-from ...common.volumes import VOLUME_NAME
+from ...messages.volumes import VOLUME_NAME
 from .answers import ApiError, json_answer
 from .handlers import BODY_TIMEOUT, read_body
 from .requests import check_content_type

@@ -12,7 +12,7 @@ from aiohttp import web
 
 from ...common.protocol import GIT_RECORD
 from ...common.unit.name import quote
-from ..cluster.files import File, FileError, FileStore
+from ...store.files import File, FileError, FileStore
 from .answers import ApiError, json_answer
 from .connections import CONNECTION
 from .handlers import read_body

@@ -13,15 +13,15 @@ from contextlib import asynccontextmanager
 
 from aiohttp import hdrs, web
 
-from ...client.access import ACCEPTED, FAILED, REFUSED, AuditEntry
-from ...client.access_keys import name_key
 from ...common import protocol
 from ...common.unit.name import APPLICATION_NAME, quote
 from ...etcd import EtcdError
+from ...messages.access import ACCEPTED, FAILED, REFUSED, AuditEntry
+from ...messages.access_keys import name_key
 from ...plan.access.names import RESERVED_ENDINGS
+from ...store.files import FileStore
 from ..access.audit import Audit
 from ..access.store import AccessStore, InvalidKeyError, find_valid_key
-from ..cluster.files import FileStore
 from .access import NO_CREDENTIALS, NO_TLS, Client, Role, Scope, explain_role, explain_scope, find_rule
 from .answers import ApiError
 from .connections import CONNECTION

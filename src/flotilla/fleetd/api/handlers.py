@@ -11,13 +11,13 @@ from dataclasses import asdict, replace
 
 from aiohttp import hdrs, web
 
-from ...client.service_names import name_replica
 from ...common.unit.file import unit_hash
 from ...common.unit.name import is_machine_id, quote
-from ..cluster.model import INACTIVE, LAUNCHED, LOADED, JobState, RecordError, UnitState
+from ...messages.service_names import name_replica
+from ...store.model import INACTIVE, LAUNCHED, LOADED, JobState, RecordError, UnitState
 from ..cluster.remote_exec import Request, RequestError, command
-from ..engine.notices import Notice, show
-from ..volumes.users import RefusedError
+from ..data.users import RefusedError
+from ..leader.notices import Notice, show
 from . import schema
 from .access import Role, explain_scope
 from .answers import ApiError, has_reason, json_answer, machine_json, page_answer, state_json, unit_json

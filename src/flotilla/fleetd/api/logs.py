@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""``GET /applications/NAME/logs``, whose answer ``client/logs.py`` describes."""
+"""``GET /applications/NAME/logs``, whose answer ``messages/logs.py`` describes."""
 
 from __future__ import annotations
 
@@ -13,16 +13,16 @@ from dataclasses import replace
 
 from aiohttp import web
 
-from ...client.errors import CtlError
-from ...client.logs import PROXY, TAIL_MAX, LogQuery
-from ...client.service_names import choose_services, require_application, short_name
 from ...common.network import access_log
-from ...common.releases import ClusterState
 from ...common.unit.file import requirements
 from ...common.unit.name import is_template
 from ...etcd import EtcdError
+from ...messages.errors import CtlError
+from ...messages.logs import PROXY, TAIL_MAX, LogQuery
+from ...messages.releases import ClusterState
+from ...messages.service_names import choose_services, require_application, short_name
 from ...plan.secrets import Mask
-from ..cluster.files import FileError
+from ...store.files import FileError
 from ..releases.secrets import SecretStore
 from ..streams.journal import LogSource, ReadLogs
 from ..streams.logs import Gatherer, Part

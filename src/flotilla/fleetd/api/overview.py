@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""``GET /overview`` and ``/applications/NAME/figures``, whose answers ``client/overview.py`` has."""
+"""``GET /overview`` and ``/applications/NAME/figures``, whose answers ``messages/overview.py`` has."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ from dataclasses import replace
 
 from aiohttp import web
 
-from ...client.errors import CtlError
-from ...client.overview import Overview, ServiceFigures
-from ...client.service_names import choose_services, explain_missing, require_application, short_name
-from ...common.releases import Application, Release, StoredUnit
+from ...messages.errors import CtlError
+from ...messages.figures import ReadFigures
+from ...messages.overview import Overview, ServiceFigures
+from ...messages.releases import Application, Release, StoredUnit
+from ...messages.service_names import choose_services, explain_missing, require_application, short_name
 from ...plan.addresses import list_addresses
 from ..releases import observe, overview
-from ..streams.figures import ReadFigures, gather_figures
+from ..streams.figures import gather_figures
 from .answers import ApiError
 from .applications import Applications, read_name
 from .bodies import record_answer
@@ -35,22 +36,24 @@ class Overviews:
 
     async def get(self, request: web.Request) -> web.Response:
         """Answer with all applications, or with ``application``; with its addresses only if ``addresses`` is given."""
-        image, wanted = await self._applications.store.read_image(), request.query.get("application")
+        records, wanted = await self._applications.store.read_records(), request.query.get("application")
         if wanted is not None:
             require_access(wanted)
-        if wanted is not None and wanted not in image.applications:
+        if wanted is not None and wanted not in records.applications:
             raise ApiError(404, explain_missing(wanted))
-        names = sorted(filter(get_client().sees, image.applications)) if wanted is None else [wanted]
+        names = sorted(filter(get_client().sees, records.applications)) if wanted is None else [wanted]
         units: dict[str, list[StoredUnit]] = {}
-        for unit in observe.stored_units(image, set(names)):
+        for unit in observe.stored_units(records, set(names)):
             units.setdefault(unit.application, []).append(unit)
-        machines, applications = observe.cluster_machines(image, {}), []
-        for history in (image.applications[name] for name in names):
+        machines, applications = observe.cluster_machines(records, {}), []
+        for history in (records.applications[name] for name in names):
             addresses = (
                 list_addresses(await self._read_release(history), machines) if "addresses" in request.query else []
             )
-            applications.append(overview.describe_application(image, history, units.get(history.name, ()), addresses))
-        return record_answer(Overview(tuple(applications), tuple(overview.list_machines(image)), image.etcd_members))
+            applications.append(overview.describe_application(records, history, units.get(history.name, ()), addresses))
+        return record_answer(
+            Overview(tuple(applications), tuple(overview.list_machines(records)), records.etcd_members)
+        )
 
     async def get_figures(self, request: web.Request) -> web.Response:
         """Answer with the figures of each service that has containers; with ``day`` also with those of the last day."""

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The cluster record by record, as ``GET /records`` tells it to who shows it: without contents of units and files.
 
-Thousands are sent to each client that comes, so they are not made into records of :mod:`..model` on the way.
+Thousands are sent to each client that comes, so they are not made into records of ``store.model`` on the way.
 """
 
 from __future__ import annotations
@@ -11,15 +11,15 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 
-from ...common.releases import Application
 from ...common.unit.file import requirements
 from ...common.unit.option import UnitOption
 from ...common.unit.progress import standing
 from ...common.unit.records import Unit
 from ...etcd import KV, WatchEvent
-from ..cluster.keys import Keys
-from ..cluster.model import decode_machine, decode_record
-from ..engine import notices
+from ...messages.releases import Application
+from ...store.keys import Keys
+from ...store.model import decode_machine, decode_record
+from ..leader import notices
 from .answers import Json, filled, machine_json
 
 

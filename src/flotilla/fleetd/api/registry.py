@@ -13,27 +13,18 @@ from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from ... import etcd as e
-from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.unit.name import template_of
 from ...common.unit.option import UnitOption
-from ..cluster.keys import Keys
-from ..cluster.model import (
-    JobState,
-    Machine,
-    RecordError,
-    Target,
-    Unit,
-    UnitState,
-    decode_unit,
-    encode_unit,
-)
+from ...messages.machine_requests import MachineReport, MachineRequest
+from ...runtime.link import Link, MachineCall
+from ...store.keys import Keys
+from ...store.model import JobState, Machine, RecordError, Target, Unit, UnitState, decode_unit, encode_unit
 from ..cluster.remote_exec import Answer, Request, ask_machine, execute
-from ..engine.image import Image
-from ..engine.rebalance import Move, rebalance
-from ..streams.link import Link, MachineCall
+from ..data.volume_store import VolumeStore
+from ..leader.rebalance import Move, rebalance
+from ..leader.records import ClusterRecords
 from ..streams.peers import Peers
 from ..streams.unit_journal import read_journal
-from ..volumes.store import VolumeStore
 
 PART = 500  # keys that are read together by who wants them all and keeps none
 
@@ -86,13 +77,13 @@ class Registry:
 
     async def unit_views(self) -> list[UnitView]:
         """All units, sorted by name."""
-        image = await self._read("unit", "target", "state")
+        records = await self._read("unit", "target", "state")
         states: dict[str, list[UnitState]] = {}
-        for state in image.states.values():
+        for state in records.states.values():
             states.setdefault(state.name, []).append(state)
         return [
-            UnitView(unit, image.targets.get(name, Target()), tuple(states.get(name, ())))
-            for name, unit in image.units.items()
+            UnitView(unit, records.targets.get(name, Target()), tuple(states.get(name, ())))
+            for name, unit in records.units.items()
         ]
 
     async def unit_view(self, name: str) -> UnitView | None:
@@ -105,7 +96,7 @@ class Registry:
             unit = decode_unit(kv.key, name, kv.value, kv.mod)
         except RecordError as exc:
             raise RecordError(f"{exc}; unit {name} stays as it is until it is destroyed and submitted again") from None
-        target = Image(self.keys, result.ranges[1]).targets.get(name, Target())
+        target = ClusterRecords(self.keys, result.ranges[1]).targets.get(name, Target())
         states = await self._states_on([target.machine], name) if target.machine else []
         return UnitView(unit, target, tuple(states))
 
@@ -115,7 +106,7 @@ class Registry:
             states = await self._states_on([machine] if machine else [m.id for m in await self.machines()], unit)
         else:
             prefix = self.keys.state(machine) if machine else self.keys.all("state")
-            states = [*Image(self.keys, (await self.etcd.prefix(prefix)).kvs).states.values()]
+            states = [*ClusterRecords(self.keys, (await self.etcd.prefix(prefix)).kvs).states.values()]
         return sorted(states, key=lambda state: (state.name, state.machine))
 
     async def _states_on(self, machines: Sequence[str], unit: str) -> list[UnitState]:
@@ -124,7 +115,7 @@ class Registry:
         for start in range(0, len(machines), e.MAX_TXN_OPS):
             part = machines[start : start + e.MAX_TXN_OPS]
             result = await self.etcd.txn([], [e.op_get(self.keys.state(machine, unit)) for machine in part])
-            states += self._image(result).states.values()
+            states += self._records(result).states.values()
         return states
 
     async def machines(self) -> list[Machine]:
@@ -165,7 +156,7 @@ class Registry:
         result = await self.etcd.txn([], [e.op_get(key), e.op_delete(key)])
         if not result.deleted:
             return None
-        return next((unit.hash for unit in self._image(result).units.values()), "")
+        return next((unit.hash for unit in self._records(result).units.values()), "")
 
     async def patch_metadata(self, changes: Iterable[tuple[str, str, str]]) -> None:
         """Set dynamic metadata: (machine id, key, value) in order; "" removes."""
@@ -179,10 +170,12 @@ class Registry:
 
     async def rebalance_moves(self, most: int) -> tuple[Move, ...]:
         """At most ``most`` moves that would even out the machines; nothing is changed."""
-        return rebalance(Image(self.keys, (await self.etcd.prefix(self.keys.prefix)).kvs).snapshot(), most)
+        return rebalance(
+            ClusterRecords(self.keys, (await self.etcd.prefix(self.keys.prefix)).kvs).to_scheduler_input(), most
+        )
 
     async def request_moves(self, moves: Iterable[Move]) -> None:
-        """Ask the engine to bring each unit to its machine."""
+        """Ask the leader to bring each unit to its machine."""
         await e.write(self.etcd, [e.op_put(self.keys.move(move.name), move.target) for move in moves])
 
     def execute(self, machine: str, request: Request) -> AsyncIterator[Answer]:
@@ -238,10 +231,10 @@ class Registry:
             if kvs:
                 yield kvs
 
-    async def _read(self, *kinds: str) -> Image:
+    async def _read(self, *kinds: str) -> ClusterRecords:
         """All keys of these kinds, read at one revision."""
         prefixes = map(self.keys.all, kinds)
-        return self._image(await self.etcd.txn([], [e.op_get(prefix, e.prefix_end(prefix)) for prefix in prefixes]))
+        return self._records(await self.etcd.txn([], [e.op_get(prefix, e.prefix_end(prefix)) for prefix in prefixes]))
 
-    def _image(self, result: e.TxnResult) -> Image:
-        return Image(self.keys, (kv for kvs in result.ranges for kv in kvs))
+    def _records(self, result: e.TxnResult) -> ClusterRecords:
+        return ClusterRecords(self.keys, (kv for kvs in result.ranges for kv in kvs))

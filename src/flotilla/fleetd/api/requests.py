@@ -15,7 +15,7 @@ from aiohttp import hdrs, web
 from ...common.unit.file import UnitFileError, check_options, check_requirements, rejoined, unit_hash
 from ...common.unit.name import UnitNameError, is_part, is_template, quote, validate_unit_name
 from ...common.unit.option import UnitOption
-from ..cluster.model import INACTIVE, JOB_STATES, JobState, Unit
+from ...store.model import INACTIVE, JOB_STATES, JobState, Unit
 from .answers import ApiError, Json
 
 _METADATA_PATH = re.compile(r"/([A-Za-z0-9_.-]+)/metadata/([A-Za-z0-9_.-]+)")

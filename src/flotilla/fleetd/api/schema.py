@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..cluster.model import JOB_STATES
+from ...store.model import JOB_STATES
 
 Json = dict[str, Any]
 

@@ -10,14 +10,14 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from ...common import machine_calls as calls
-from ...common.connections import Attempt
-from ...common.data_calls import ListBackups
-from ...common.image_names import find_builder, is_kept_name
-from ...common.machine_requests import Call, MachineReport
 from ...common.network import ApplicationNetwork, NetworkService
-from ...common.releases import ClusterState, Release
 from ...common.unit.records import BUILT
+from ...messages import machine_calls as calls
+from ...messages.connections import Attempt
+from ...messages.data_calls import ListBackups
+from ...messages.image_names import find_builder, is_kept_name
+from ...messages.machine_requests import Call, MachineReport
+from ...messages.releases import ClusterState, Release
 from ...plan.access.grants import is_granted
 from ...plan.access.needs import is_private_image
 from ...plan.addresses import list_addresses

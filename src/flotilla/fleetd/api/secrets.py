@@ -20,11 +20,11 @@ from fnmatch import fnmatchcase
 
 from aiohttp import web
 
-from ...client.secrets import SecretChange, SecretExport, SecretList
-from ...common.data_calls import ListBackups
-from ...common.machine_requests import MachineRequest
-from ...common.releases import ClusterState, Release
 from ...common.unit.name import quote
+from ...messages.data_calls import ListBackups
+from ...messages.machine_requests import MachineRequest
+from ...messages.releases import ClusterState, Release
+from ...messages.secrets import SecretChange, SecretExport, SecretList
 from ...plan.access.grants import is_granted
 from ...plan.errors import PlanError
 from ...plan.secrets import Secrets, apply_change, keep_previous

@@ -17,10 +17,10 @@ from aiohttp import hdrs, web
 
 from ...common.unit.name import quote
 from ...etcd import EtcdError, WatchEvent
-from ..cluster.model import RecordError
+from ...runtime.tasks import cancel_and_wait
+from ...store.model import RecordError
+from ...store.services import Announcement, AnnouncementError, ServiceRegistry, check
 from ..cluster.remote_exec import Answer
-from ..cluster.services import Announcement, AnnouncementError, ServiceRegistry, check
-from ..runtime.tasks import cancel_and_wait
 from . import viewer
 from .access import Role
 from .answers import ApiError

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from aiohttp import web
 
-from ...client.overview import Figures
 from ...common.unit.name import quote
+from ...messages.overview import Figures
+from ...runtime.metrics import render_metric
 from ..agent.job_runs import JobRuns, RefusedError
-from ..engine.notifier import Notifier
-from ..runtime.metrics import render_metric
+from ..leader.notifier import Notifier
 from .answers import ApiError, json_answer
 from .connections import CONNECTION
 

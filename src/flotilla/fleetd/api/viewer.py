@@ -14,8 +14,8 @@ import json
 from collections.abc import Callable
 from typing import Any
 
-from ...common.releases import SECTION
 from ...common.unit.option import UnitOption
+from ...messages.releases import SECTION
 
 Filter = Callable[[Any], Any]
 """Returns what a viewer gets of a JSON value."""

@@ -15,15 +15,15 @@ from typing import TypeVar
 
 from aiohttp import web
 
-from ...common.machine_calls import ListResources
-from ...common.machine_requests import MachineRequest
-from ...common.protection import RESTORE, UPLOAD, VERIFY, VOLUME, OperationRequest
 from ...common.unit.name import APPLICATION_NAME, quote
-from ...common.volumes import BACKUP, STANDBY, MoveRequest, Volume, VolumeList, VolumeStatus
+from ...messages.machine_calls import ListResources
+from ...messages.machine_requests import MachineRequest
+from ...messages.protection import RESTORE, UPLOAD, VERIFY, VOLUME, OperationRequest
+from ...messages.volumes import BACKUP, STANDBY, MoveRequest, Volume, VolumeList, VolumeStatus
 from ...plan.render.files import name_backup_file
-from ..protection.requests import Requests
-from ..volumes.leader import WorkError
-from ..volumes.users import RefusedError
+from ..data.operation_requests import Requests
+from ..data.users import RefusedError
+from ..data.work import WorkError
 from .access import explain_scope
 from .answers import ApiError
 from .applications import WAIT_SECONDS, read_number

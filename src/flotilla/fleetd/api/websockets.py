@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""``GET /streams``: finds the machine of a client's call, and passes the stream on. See ``client/stream_calls.py``."""
+"""``GET /streams``: finds the machine of a client's call (``messages/stream_calls.py``), and passes the stream on."""
 
 from __future__ import annotations
 
@@ -12,20 +12,20 @@ from dataclasses import replace
 
 from aiohttp import WSMsgType, hdrs, web
 
-from ...client import stream_calls as calls
-from ...client.errors import CtlError
-from ...client.service_names import list_placed, require_application
 from ...common import codec, protocol
-from ...common.image_names import find_builder
 from ...common.unit.name import APPLICATION_NAME, quote
 from ...etcd import EtcdError
+from ...messages import stream_calls as calls
+from ...messages.errors import CtlError
+from ...messages.image_names import find_builder
+from ...messages.service_names import list_placed, require_application
 from ...plan.access.authorization import require_grants
 from ...plan.access.builds import list_build_needs
 from ...plan.errors import DeniedError
 from ...plan.render.replica import build_spec
+from ...runtime.link import GoneError, MachineCall, finish, relay
 from ...spec.deployment import Deployment
-from ..cluster.model import RecordError
-from ..streams.link import GoneError, MachineCall, finish, relay
+from ...store.model import RecordError
 from .access import Role
 from .answers import ApiError
 from .applications import Applications

@@ -1,6 +1,4 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What machines share through etcd: keys, records, files, presence, and requests to each other."""
-
-from __future__ import annotations
+"""fleetd among the others: which registry it follows, and requests between machines."""

@@ -17,7 +17,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from ... import etcd as e
-from ..runtime.state_files import StateFiles
+from ...runtime.state_files import StateFiles
 
 log = logging.getLogger(__name__)
 

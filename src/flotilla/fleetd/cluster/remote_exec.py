@@ -26,10 +26,12 @@ from typing import Any
 
 from ... import etcd as e
 from ...common import codec
-from ...common.image_names import kept_name
 from ...common.journal import build_journal_command
 from ...common.layout import installed
-from ...common.machine_calls import (
+from ...common.unit.name import UnitNameError, validate_unit_name
+from ...common.unit.quadlet import restart_command, service_of
+from ...messages.image_names import kept_name
+from ...messages.machine_calls import (
     Connect,
     FetchImages,
     IdentifyFirewall,
@@ -43,16 +45,15 @@ from ...common.machine_calls import (
     decode_request,
     encode_request,
 )
-from ...common.machine_requests import MachineReport, MachineRequest
-from ...common.unit.name import UnitNameError, validate_unit_name
-from ...common.unit.quadlet import restart_command, service_of
-from ..host import docker_api, supervisor_client, usage
+from ...messages.machine_requests import MachineReport, MachineRequest
+from ...runtime import docker_api
+from ...runtime.rate_limit import RateLimit
+from ...runtime.tasks import cancel_and_wait
+from ...store.files import Cipher, FileError, FileStore
+from ...store.keys import Keys
+from ...store.presence import Lease
+from ..host import supervisor_client, usage
 from ..host.systemd import SystemdError
-from ..runtime.rate_limit import RateLimit
-from ..runtime.tasks import cancel_and_wait
-from .files import Cipher, FileError, FileStore
-from .keys import Keys
-from .presence import Lease
 
 log = logging.getLogger(__name__)
 Batches = AsyncIterator[tuple[e.WatchEvent, ...]]

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from ... import etcd as e
-from ..runtime.rate_limit import RateLimit
+from ...runtime.rate_limit import RateLimit
 from .namespace import RefusalError
 from .protobuf import MOST_FIELDS
 

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from ... import etcd as e
 from ...common.network import ETCD_ENDPOINT
-from ..runtime.rate_limit import RateLimit
+from ...runtime.rate_limit import RateLimit
 from .budget import Budget, weigh
 from .checks import check_request
 from .namespace import Namespace, RefusalError, parts

@@ -17,9 +17,9 @@ from pathlib import Path
 
 from ... import etcd as e
 from ...common import codec
-from ...common.sd_notify import notify
+from ...messages.gateway_handover import ACCESS_FILE, CERTIFICATE_FILE, USERS_FILE, Access
+from ...runtime.sd_notify import notify
 from .gateway import ANSWER_BYTES
-from .handover import ACCESS_FILE, CERTIFICATE_FILE, USERS_FILE, Access
 from .server import Server
 
 log = logging.getLogger(__name__)

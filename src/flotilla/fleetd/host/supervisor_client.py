@@ -12,17 +12,17 @@ import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing, suppress
 
-from ...client.overview import Figures
 from ...common import codec
 from ...common.layout import RUNTIME
-from ...common.machine_calls import Resources, decode_report, encode_request
-from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.network import CONTROL_SOCKET, NetworkReport
 from ...common.unit.faults import NETWORK, Health
+from ...messages.machine_calls import Resources, decode_report, encode_request
+from ...messages.machine_requests import MachineReport, MachineRequest
+from ...messages.overview import Figures
 
 SECONDS, RELEASE_SECONDS, QUICK_SECONDS = 30.0, 10.0, 3.0
-#: Seconds after which the service repeats the machine's health, and after which its silence is a fault.
-HEARTBEAT, SILENCE = 10.0, 45.0
+#: Seconds after which the supervisor's silence is a fault.
+SILENCE = 45.0
 SILENT = "has a supervisor that does not answer: see 'journalctl -u flotilla-supervisor'"
 _LINE_MAX = 2**24
 

@@ -18,11 +18,11 @@ from contextlib import suppress
 from pathlib import Path
 
 from ... import etcd as e
-from ...common.certificate import read_certificate
 from ...common.config import Config
 from ...common.etcd_versions import floor_warning
 from ...common.limits import SERVED, Certificate, Limits, certificate_findings, disk_findings, quota_findings, read_disk
 from ...common.unit.records import UNHEALTHY
+from ...runtime.certificate import read_certificate
 from .reboot import REQUEST
 from .upgrade_turn import held_warnings
 

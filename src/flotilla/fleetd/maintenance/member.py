@@ -14,11 +14,11 @@ from pathlib import Path
 
 from ... import etcd as e
 from ...common.config import Config
-from ..cluster.keys import Keys
-from ..cluster.model import Machine, encode_machine
-from ..engine.alarms import OutageAlarm
+from ...runtime.state_files import StateFiles
+from ...store.keys import Keys
+from ...store.model import Machine, encode_machine
 from ..host.systemd import Systemd
-from ..runtime.state_files import StateFiles
+from ..leader.alarms import OutageAlarm
 from .health import HealthCheck
 from .os_updates import OsUpdates
 from .reboot import Members, Rebooter
@@ -41,7 +41,7 @@ class _ForReboot(Systemd):
 
 
 async def tell(client: e.Etcd, keys: Keys, member: Machine) -> None:
-    """Write the warnings where the engine that leads makes notices of them."""
+    """Write the warnings where the leader makes notices of them."""
     if member.warnings:
         lease = await client.lease_grant(TOLD_SECONDS)
         await client.txn([], [e.op_put(keys.member(member.id), encode_machine(member), lease)])

@@ -22,8 +22,8 @@ from pathlib import Path
 from aiohttp import web
 
 from ...common.reserved_ports import FLEET_LOCK_PORT
-from ..runtime.clock import now
-from ..runtime.state_files import StateFiles
+from ...runtime.clock import now
+from ...runtime.state_files import StateFiles
 
 log = logging.getLogger(__name__)
 

@@ -22,16 +22,11 @@ from urllib.parse import urlsplit
 
 from ... import etcd as e
 from ...common.config import Window
-from ..cluster.keys import Keys
-from ..cluster.model import (
-    Machine,
-    RecordError,
-    decode_machine,
-    decode_volume,
-)
+from ...runtime.clock import now
+from ...runtime.state_files import StateFiles
+from ...store.keys import Keys
+from ...store.model import Machine, RecordError, decode_machine, decode_volume
 from ..host.systemd import Systemd, SystemdError
-from ..runtime.clock import now
-from ..runtime.state_files import StateFiles
 from .os_updates import OsUpdates
 
 log = logging.getLogger(__name__)

@@ -18,8 +18,8 @@ from urllib.parse import urlsplit
 from ... import etcd as e
 from ...common.atomic_file import write_atomic
 from ...common.config import ETCD_WAITS
-from ..cluster.model import Machine
-from ..runtime.clock import now
+from ...runtime.clock import now
+from ...store.model import Machine
 from .reboot import LOCK, Members, holder_name, is_name
 
 log = logging.getLogger(__name__)

@@ -16,13 +16,13 @@ from dataclasses import replace
 from itertools import chain
 from typing import NamedTuple
 
-from ...client.access import AccessList
 from ...common import protocol
-from ...common.image_names import find_builder, format_kept_name, is_kept_name, kept_name
-from ...common.machine_calls import InspectImages, ListResources
-from ...common.machine_requests import MachineReport, MachineRequest
-from ...common.protection import RestorePlan
-from ...common.releases import ACTIVE, DEPLOYED, FAILED, Application, ClusterState, ImagePin, ReleaseStatus
+from ...messages.access import AccessList
+from ...messages.image_names import find_builder, format_kept_name, is_kept_name, kept_name
+from ...messages.machine_calls import InspectImages, ListResources
+from ...messages.machine_requests import MachineReport, MachineRequest
+from ...messages.protection import RestorePlan
+from ...messages.releases import ACTIVE, DEPLOYED, FAILED, Application, ClusterState, ImagePin, ReleaseStatus
 from ...plan import backups, clones, partial, planner, rollback, secrets
 from ...plan.access.authorization import Permit, require_grants
 from ...plan.access.needs import Need
@@ -33,11 +33,11 @@ from ...plan.secrets import Secrets
 from ...spec import secret_uses
 from ...spec.deployment import Deployment
 from ...spec.request import Deploy, ReleaseRequest
-from ..engine.image import Image
 from ..host import calendar
+from ..leader.records import ClusterRecords
 from .clones import choose_copy
 from .secrets import SecretStore, to_stored
-from .store import ConflictError, MixedVersionsError, ReleaseStore, Snapshot
+from .store import ClusterView, ConflictError, MixedVersionsError, ReleaseStore
 
 #: Seconds for which the machines' reports for a plan also serve the release that follows it.
 REPORT_SECONDS = 10.0
@@ -90,16 +90,16 @@ class Admission:
         """Return what a request would do to an application, or why it would be refused. Nothing is changed."""
         try:
             await _validate(name, request)
-            snapshot = await self._read_snapshot(name, request)
-            request = await _isolate(request, snapshot)
-            permit = await rights.apply_to(request, snapshot.state)
-            plan = await self._plan(await self._prepare(request, snapshot, permit), snapshot, None, permit)
+            view = await self._read_snapshot(name, request)
+            request = await _isolate(request, view)
+            permit = await rights.apply_to(request, view.state)
+            plan = await self._plan(await self._prepare(request, view, permit), view, None, permit)
         except PlanError as error:
             return ReleasePlan(errors=error.args)
         if not (plan.changes or plan.refusals):  # the client goes on to judge by what it has read whether all is up
-            _check_base(snapshot.state.application, request)
+            _check_base(view.state.application, request)
         if plan.takeover:  # the client is about to stop containers for it
-            _check_versions(snapshot.image)
+            _check_versions(view.records)
         return plan
 
     async def release(self, name: str, request: ReleaseRequest, rights: Rights = UNRESTRICTED) -> Application:
@@ -115,30 +115,30 @@ class Admission:
     ) -> Application:
         """Do the same for a request that is valid, as the leader's own are. A new clone begins with ``copy``."""
         for _attempt in range(ATTEMPTS):
-            snapshot = await self._read_snapshot(name, request)
-            if any(one.token == request.token for one in snapshot.state.application.releases):
-                return snapshot.state.application
-            if history := await self._try_release(await _isolate(request, snapshot), snapshot, copy, rights):
+            view = await self._read_snapshot(name, request)
+            if any(one.token == request.token for one in view.state.application.releases):
+                return view.state.application
+            if history := await self._try_release(await _isolate(request, view), view, copy, rights):
                 return history
         raise PlanError(f"other releases came first during {ATTEMPTS} attempts to store this one: deploy again")
 
-    async def _read_snapshot(self, name: str, request: ReleaseRequest) -> Snapshot:
+    async def _read_snapshot(self, name: str, request: ReleaseRequest) -> ClusterView:
         of_global_data = ("assign", "found") if request.deploy and request.deploy.clone else ()
         return await self._store.read_snapshot(name, *of_global_data)
 
     async def _try_release(
-        self, request: ReleaseRequest, snapshot: Snapshot, copy: RestorePlan | None, rights: Rights
+        self, request: ReleaseRequest, view: ClusterView, copy: RestorePlan | None, rights: Rights
     ) -> Application | None:
         """Return the new history, or None if the cluster has changed since the snapshot."""
-        _check_versions(snapshot.image)
-        application = snapshot.state.application
+        _check_versions(view.records)
+        application = view.state.application
         if holder := application.lock_holder:
             raise ConflictError(holder.in_progress(application.name))
-        if lock := snapshot.image.get_protection(application.name).lock:
+        if lock := view.records.get_protection(application.name).lock:
             raise ConflictError(lock)
         _check_base(application, request)
-        permit = await rights.apply_to(request, snapshot.state)
-        plan = await self._plan(prepared := await self._prepare(request, snapshot, permit), snapshot, copy, permit)
+        permit = await rights.apply_to(request, view.state)
+        plan = await self._plan(prepared := await self._prepare(request, view, permit), view, copy, permit)
         if plan.refusals or plan.questions:
             raise PlanError(*plan.refusals, *plan.questions)
         if plan.takeover:
@@ -146,7 +146,7 @@ class Admission:
         if request.deploy and request.deploy.clone:
             await self._read_secrets(application.name, request.deploy, prepared.known.secrets, dry_run=False)
         # the client stores a certificate that replaces another when the release is up
-        new = {*plan.new_files} - list_served_certificates(snapshot.state)
+        new = {*plan.new_files} - list_served_certificates(view.state)
         for file in (*(one for one in prepared.files if one.name in new), *plan.specs):
             await self._put(file, dry_run=False)
         status = ReleaseStatus(
@@ -156,7 +156,7 @@ class Admission:
             rollback_to=plan.rollback_to,
             changes=plan.changes,
         )
-        return await self._store.add_release(snapshot, plan.release, status, plan.volumes, plan.clone)
+        return await self._store.add_release(view, plan.release, status, plan.volumes, plan.clone)
 
     async def _read_secrets(
         self, name: str, deploy: Deploy, used: Mapping[str, Iterable[str]], dry_run: bool = True
@@ -166,9 +166,9 @@ class Admission:
             return await self._secrets.inherit(name, deploy.clone.source, chain(*used.values()), dry_run)
         return (await self._secrets.read(name))[0]
 
-    async def _prepare(self, request: ReleaseRequest, snapshot: Snapshot, permit: Permit) -> Prepared:
+    async def _prepare(self, request: ReleaseRequest, view: ClusterView, permit: Permit) -> Prepared:
         """Return a request with the values of its secrets, its files, and what it takes of stored ones."""
-        known = Known(snapshot.state)
+        known = Known(view.state)
         if request.deploy:
             return await self._prepare_deploy(request, request.deploy, known, permit)
         if request.apply_secrets:
@@ -221,12 +221,12 @@ class Admission:
         return Prepared(request, [file for files in named.values() for file in files.values()], known)
 
     async def _plan(
-        self, prepared: Prepared, snapshot: Snapshot, copy: RestorePlan | None, permit: Permit
+        self, prepared: Prepared, view: ClusterView, copy: RestorePlan | None, permit: Permit
     ) -> ReleasePlan:
         """Plan, and again with the machines' reports if the release needs anything new of them."""
-        request, known = prepared.request, await self._read_known(prepared, snapshot)
+        request, known = prepared.request, await self._read_known(prepared, view)
         if request.deploy and request.deploy.clone and not known.state.own_units:
-            known = await self._read_source(known, request.deploy.clone.source, snapshot.image, copy)
+            known = await self._read_source(known, request.deploy.clone.source, view.records, copy)
         plan = await asyncio.to_thread(planner.plan_request, request, known)
         if request.roll_back or request.scale:
             await asyncio.to_thread(permit.check_release, plan.release)
@@ -240,23 +240,23 @@ class Admission:
             plan = await asyncio.to_thread(planner.plan_request, request, replace(known, reports=reports))
         return plan
 
-    async def _read_source(self, known: Known, name: str, image: Image, copy: RestorePlan | None) -> Known:
+    async def _read_source(self, known: Known, name: str, records: ClusterRecords, copy: RestorePlan | None) -> Known:
         """Return what is known, with the source of a new clone and its copy."""
-        _history, release = await self._store.read_current(image, name)
+        _history, release = await self._store.read_current(records, name)
         source, backup = (
             Deployment.from_json(release.description) or Deployment(name),
-            image.get_protection(name).backup,
+            records.get_protection(name).backup,
         )
         return replace(
             known,
             source=source,
-            copy=copy or choose_copy(image, source),
+            copy=copy or choose_copy(records, source),
             is_copy_local=bool(backup and backup.local_to),
         )
 
-    async def _read_known(self, prepared: Prepared, snapshot: Snapshot) -> Known:
-        own, read = snapshot.state.application, self._store.read_releases
-        others = [one for one in snapshot.image.applications.values() if one.active and one.name != own.name]
+    async def _read_known(self, prepared: Prepared, view: ClusterView) -> Known:
+        own, read = view.state.application, self._store.read_releases
+        others = [one for one in view.records.applications.values() if one.active and one.name != own.name]
         stored = [(file.name, *await self._put(file, dry_run=True)) for file in prepared.files]
         known = replace(
             prepared.known,
@@ -305,15 +305,15 @@ async def _validate(name: str, request: ReleaseRequest) -> None:
         raise PlanError(*errors)
 
 
-async def _isolate(request: ReleaseRequest, snapshot: Snapshot) -> ReleaseRequest:
+async def _isolate(request: ReleaseRequest, view: ClusterView) -> ReleaseRequest:
     """Return the request of a clone without all that it must not share, and any other as it is. Raises PlanError."""
-    if request.deploy is None or not (request.deploy.clone or snapshot.state.application.clone):
+    if request.deploy is None or not (request.deploy.clone or view.state.application.clone):
         return request
-    return replace(request, deploy=await asyncio.to_thread(clones.prepare, request.deploy, snapshot.state, time.time()))
+    return replace(request, deploy=await asyncio.to_thread(clones.prepare, request.deploy, view.state, time.time()))
 
 
-def _check_versions(image: Image) -> None:
-    for machine in image.presence.values():
+def _check_versions(records: ClusterRecords) -> None:
+    for machine in records.presence.values():
         version = protocol.Version(machine.version, machine.protocol)
         if problem := protocol.judge_machine(machine.name or machine.id, version):
             raise MixedVersionsError(problem)

@@ -10,17 +10,17 @@ import logging
 
 from ... import etcd as e
 from ...common.network import APPLICATION_KEYS
-from ...common.protection import SNAPSHOT, RestoredVolume, RestorePlan, SavedVolume
-from ...common.volumes import BACKUP, STANDBY, Volume, is_folder
+from ...messages.protection import SNAPSHOT, RestoredVolume, RestorePlan, SavedVolume
+from ...messages.volumes import BACKUP, STANDBY, Volume, is_folder
 from ...plan.errors import PlanError
 from ...plan.isolation import name_service
 from ...spec.deployment import Deployment
 from ...spec.service import Service
-from ..cluster.model import INACTIVE
-from ..engine.image import Image
-from ..volumes.leader import Leader
-from ..volumes.store import VolumeStore
-from ..volumes.users import Protected, RefusedError, Users
+from ...store.model import INACTIVE
+from ..data.users import Protected, RefusedError, Users
+from ..data.volume_store import VolumeStore
+from ..data.work import Worker
+from ..leader.records import ClusterRecords
 from .observe import list_exited
 
 log = logging.getLogger(__name__)
@@ -32,16 +32,16 @@ def _describe_snapshot(origin: str, own: Protected, machine: str, time: float) -
     return RestorePlan(origin, own.application, volumes, time)
 
 
-def list_copies(image: Image, source: Deployment) -> dict[str, RestorePlan]:
+def list_copies(records: ClusterRecords, source: Deployment) -> dict[str, RestorePlan]:
     """Return by origin the copies of an application that a clone could begin with now, the best first. Pure."""
-    name, users, copies = source.name, Users(image), {}
-    own, record = users.protected.get(name), image.get_protection(name)
+    name, users, copies = source.name, Users(records), {}
+    own, record = users.protected.get(name), records.get_protection(name)
     backup = None if record.has_new_target else record.backup
-    if own and (here := image.snapshots.get((own.machine, name))) and here.is_of(own.volumes):
+    if own and (here := records.snapshots.get((own.machine, name))) and here.is_of(own.volumes):
         is_busy = any(one.token or one.missing for one in own.volumes) or record.lock
-        if not (is_busy or image.is_gone(own.machine) or own.machine in image.draining):
+        if not (is_busy or records.is_gone(own.machine) or own.machine in records.draining):
             copies[SNAPSHOT] = _describe_snapshot(SNAPSHOT, own, own.machine, 0)
-    if own and own.copy and not image.is_gone(own.copy.machine):
+    if own and own.copy and not records.is_gone(own.copy.machine):
         copies[STANDBY] = _describe_snapshot(STANDBY, own, own.copy.machine, own.copy.time)
     if backup and source.backup and any(map(backup.has, users.list_data(name))):
         volumes = tuple(RestoredVolume(Volume(one.name, one.machine), one) for one in backup.volumes)
@@ -49,14 +49,14 @@ def list_copies(image: Image, source: Deployment) -> dict[str, RestorePlan]:
     return copies
 
 
-def choose_copy(image: Image, source: Deployment) -> RestorePlan:
+def choose_copy(records: ClusterRecords, source: Deployment) -> RestorePlan:
     """Return the best of :func:`list_copies`; an empty one for an application without data. Raises PlanError."""
     name = source.name
     if not source.services:
         raise PlanError(f"the cluster has no application {name} to clone: see 'flotilla ls'")
-    if copies := list_copies(image, source):
+    if copies := list_copies(records, source):
         return next(iter(copies.values()))
-    if Users(image).list_data(name):
+    if Users(records).list_data(name):
         hint = f"run 'flotilla -p {name} backup'" if source.backup else "deploy it with standby or backup"
         raise PlanError(f"{name} has neither snapshots nor a backup, from which a clone gets its data: {hint}")
     return RestorePlan(application=name)
@@ -74,10 +74,10 @@ def _describe_run(service: Service) -> object:
     )
 
 
-def list_exited_services(image: Image, source: Deployment, clone: Deployment) -> set[str]:
+def list_exited_services(records: ClusterRecords, source: Deployment, clone: Deployment) -> set[str]:
     """Return the services of a new clone that have exited with 0 in its source: its data have had them. Pure."""
-    units = [one for one in image.units.values() if one.application == source.name and one.claims.container]
-    exited, found = list_exited(image, units), set()
+    units = [one for one in records.units.values() if one.application == source.name and one.claims.container]
+    exited, found = list_exited(records, units), set()
     for service in source.services:
         own = {one.name for one in units if one.mark("Service") == service.name and one.desired != INACTIVE}
         twin = clone.service(name_service(service.name, source.name, clone.name))
@@ -86,16 +86,16 @@ def list_exited_services(image: Image, source: Deployment, clone: Deployment) ->
     return found
 
 
-async def remove_data(leader: Leader, clone: str) -> None:
+async def remove_data(leader: Worker, clone: str) -> None:
     """Remove the volumes and the keys in etcd of a clone whose units are gone. Raises EtcdError.
 
     A volume that cannot be removed stays in ``volume ls``. So does one that may be of a later application with the
     clone's name, as a restore of etcd has brought the clone back.
     """
-    store, prefix = VolumeStore(leader.etcd, leader.engine.keys, leader.ask), f"{APPLICATION_KEYS}{clone}/"
-    machines = {one.machine for one in leader.engine.image.volumes.values() if one.application == clone}
+    store, prefix = VolumeStore(leader.etcd, leader.leader.keys, leader.ask), f"{APPLICATION_KEYS}{clone}/"
+    machines = {one.machine for one in leader.leader.records.volumes.values() if one.application == clone}
     failures = await store.take_inventory(machines) if machines else {}
-    for volume in [one for one in (await store.read_image(["volume"])).volumes.values() if one.application == clone]:
+    for volume in [one for one in (await store.read_records(["volume"])).volumes.values() if one.application == clone]:
         try:
             if volume.disposable or not (is_folder(volume.name) or volume.recovered or failures.get(volume.machine)):
                 await store.remove(*volume.key)

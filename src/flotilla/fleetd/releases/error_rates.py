@@ -9,8 +9,8 @@ import math
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from ...client.overview import SLOT_SECONDS, Answers
-from ...common.releases import ROLLED_BACK, Application, ReleaseStatus
+from ...messages.overview import SLOT_SECONDS, Answers
+from ...messages.releases import ROLLED_BACK, Application, ReleaseStatus
 
 #: Errors below which nothing is concluded.
 ERRORS_LEAST = 10

@@ -7,16 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ...common.releases import (
-    DEPLOYED,
-    DEPLOYING,
-    FAILED,
-    KEPT,
-    MONITORING,
-    Application,
-    Release,
-    ReleaseStatus,
-)
+from ...messages.releases import DEPLOYED, DEPLOYING, FAILED, KEPT, MONITORING, Application, Release, ReleaseStatus
 
 
 def with_status(application: Application, status: ReleaseStatus) -> Application:

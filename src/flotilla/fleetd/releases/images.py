@@ -13,14 +13,14 @@ from functools import partial
 from typing import NamedTuple
 
 from ... import etcd as e
-from ...common.machine_calls import FetchImages
-from ...common.machine_requests import ImageFetch, MachineRequest
-from ...common.releases import image_label
 from ...common.unit.records import BUILT
-from ..cluster.keys import Keys
+from ...messages.machine_calls import FetchImages
+from ...messages.machine_requests import ImageFetch, MachineRequest
+from ...messages.releases import image_label
+from ...store.keys import Keys
 from ..cluster.remote_exec import ask_machine, execute
-from ..engine.engine import Engine
-from ..engine.image import Image
+from ..leader.loop import LeaderLoop
+from ..leader.records import ClusterRecords
 
 log = logging.getLogger(__name__)
 
@@ -37,7 +37,7 @@ class Copy(NamedTuple):
     fetch: ImageFetch
 
 
-def missing_copies(registry: Image) -> list[Copy]:
+def missing_copies(registry: ClusterRecords) -> list[Copy]:
     """Return what machines lack of the images that units need, as far as another machine has their label."""
     machines, copies = registry.machines().values(), list[Copy]()
     holders = Counter(key for one in machines for key in one.metadata if key.startswith(BUILT))
@@ -56,20 +56,22 @@ def missing_copies(registry: Image) -> list[Copy]:
 class ImageCopies:
     """Has machines fetch the images of :func:`missing_copies`, and labels them, so that replicas may go there."""
 
-    def __init__(self, engine: Engine, client: e.Etcd, keys: Keys) -> None:
-        self._engine, self._etcd, self._keys = engine, client, keys
+    def __init__(self, leader: LeaderLoop, client: e.Etcd, keys: Keys) -> None:
+        self._leader, self._etcd, self._keys = leader, client, keys
         self._retry_at: dict[tuple[str, str], float] = {}
         """For each machine and label whose copy has failed, the time of the next try (monotonic)."""
 
     async def run(self) -> None:
-        """Work until it is cancelled, which the engine does when it stops leading."""
+        """Work until it is cancelled, which the leader does when it stops leading."""
         while True:
-            revision, now = self._engine.revision, time.monotonic()
+            revision, now = self._leader.revision, time.monotonic()
             self._retry_at = {key: moment for key, moment in self._retry_at.items() if moment > now}
-            due = [one for one in missing_copies(self._engine.image) if (one.machine, one.label) not in self._retry_at]
+            due = [
+                one for one in missing_copies(self._leader.records) if (one.machine, one.label) not in self._retry_at
+            ]
             await asyncio.gather(*map(self._copy, due[:COPIES_AT_ONCE]))
             if not due and not self._retry_at:
-                await self._engine.changed_since(revision)
+                await self._leader.changed_since(revision)
             await asyncio.sleep(LOOK_SECONDS)
 
     async def _copy(self, copy: Copy) -> None:

@@ -8,28 +8,26 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 
-from ...client.service_names import name_replica
 from ...common.network import Peer
-from ...common.releases import (
-    ClusterMachine,
-    Replica,
-    StoredUnit,
-)
-from ...common.unit import records
+from ...common.unit import records as api_records
 from ...common.unit.actions import Action, Failure, Observation, judge
 from ...common.unit.file import runs_once
 from ...common.unit.progress import DONE, ENDED, has_failed
-from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Target, Unit, UnitState
-from ..engine.exits import has_exited
-from ..engine.image import Image
-from ..volumes.migrations import list_pending
+from ...messages.releases import ClusterMachine, Replica, StoredUnit
+from ...messages.service_names import name_replica
+from ...store.model import INACTIVE, LAUNCHED, LOADED, Target, Unit, UnitState
+from ..data.migrations import list_pending
+from ..leader.exits import has_exited
+from ..leader.records import ClusterRecords
 
 
-def _record(image: Image, unit: Unit) -> records.Unit:
-    target = image.targets.get(unit.name, Target())
-    state = image.states.get((target.machine, unit.name))
+def _record(records: ClusterRecords, unit: Unit) -> api_records.Unit:
+    target = records.targets.get(unit.name, Target())
+    state = records.states.get((target.machine, unit.name))
     reason = target.reason_for(unit)
-    return records.Unit(unit.name, unit.options, unit.desired, state.job if state else INACTIVE, target.machine, reason)
+    return api_records.Unit(
+        unit.name, unit.options, unit.desired, state.job if state else INACTIVE, target.machine, reason
+    )
 
 
 def _pick_error(state: UnitState, unit: Unit | None) -> str:
@@ -42,53 +40,56 @@ def _is_unstarted(state: UnitState, unit: Unit) -> bool:
     return state.job == LOADED or (unit.is_job and state.done not in (0, unit.revision))
 
 
-def _is_updating(image: Image, state: UnitState) -> bool:
+def _is_updating(records: ClusterRecords, state: UnitState) -> bool:
     """Whether a machine is replacing the content that it reports, or has been told to and may begin any time."""
-    assigned = image.assigns.get((state.machine, state.name))
+    assigned = records.assigns.get((state.machine, state.name))
     return state.updating or (assigned is not None and assigned.hash != state.hash)
 
 
-def observe(image: Image, names: Collection[str]) -> Observation:
+def observe(records: ClusterRecords, names: Collection[str]) -> Observation:
     """Return what the API would say of these units, and of all machines."""
-    units = {name: _record(image, image.units[name]) for name in names if name in image.units}
+    units = {name: _record(records, records.units[name]) for name in names if name in records.units}
     launched = {name for name, unit in units.items() if unit.desired_state == LAUNCHED}
     states = [
-        records.UnitState(
+        api_records.UnitState(
             *(name, machine, state.hash, state.load, state.active, state.sub),
-            error=_pick_error(state, image.units.get(name)),
+            error=_pick_error(state, records.units.get(name)),
             digest=state.digest,
-            unstarted=name in launched and _is_unstarted(state, image.units[name]),
-            updating=_is_updating(image, state),
+            unstarted=name in launched and _is_unstarted(state, records.units[name]),
+            updating=_is_updating(records, state),
         )
-        for (machine, name), state in image.states.items()
+        for (machine, name), state in records.states.items()
         if name in names
     ]
     machines = [
-        records.Machine(one.id, one.ip, one.metadata, one.draining, name=one.name) for one in image.machines().values()
+        api_records.Machine(one.id, one.ip, one.metadata, one.draining, name=one.name)
+        for one in records.machines().values()
     ]
     return Observation(units, states, machines)
 
 
-def ends_running_job(image: Image, step: Iterable[Action]) -> bool:
+def ends_running_job(records: ClusterRecords, step: Iterable[Action]) -> bool:
     """Whether a step replaces or removes a job that runs, which its machine lets finish first."""
     jobs = {
         one.name: Unit(one.name, one.options).hash
         for one in step
         if one.before and Unit(one.name, one.before.options).is_job
     }
-    return any(one.active == "activating" and jobs.get(one.name, one.hash) != one.hash for one in image.states.values())
+    return any(
+        one.active == "activating" and jobs.get(one.name, one.hash) != one.hash for one in records.states.values()
+    )
 
 
-def meets_running_update(image: Image, step: Iterable[Action]) -> bool:
+def meets_running_update(records: ClusterRecords, step: Iterable[Action]) -> bool:
     """Whether a machine is updating a unit of a step that is not stored yet. It finishes that update first."""
     names = {one.name for one in step}
-    return any(one.name in names and _is_updating(image, one) for one in image.states.values())
+    return any(one.name in names and _is_updating(records, one) for one in records.states.values())
 
 
-def list_failed(image: Image, step: Iterable[Action]) -> list[tuple[str, str]]:
+def list_failed(records: ClusterRecords, step: Iterable[Action]) -> list[tuple[str, str]]:
     """Return machine and name of each replica that a step leaves as it is, and that is down for good. No job is one."""
     kept = {one.name: Unit(one.name, one.options) for one in step if (one.kind, one.state) == ("none", LAUNCHED)}
-    failed = (one for one in image.states.values() if (one.job, one.active) == (LAUNCHED, "failed"))
+    failed = (one for one in records.states.values() if (one.job, one.active) == (LAUNCHED, "failed"))
     pairs = ((one, kept[one.name]) for one in failed if one.name in kept)
     return [(one.machine, one.name) for one, unit in pairs if unit.hash == one.hash and not unit.is_job]
 
@@ -99,23 +100,23 @@ def describe_late_failure(application: str, unit: str, machine: str, what: str) 
     return Failure(text, unit, machine)
 
 
-def list_exited(image: Image, units: Iterable[Unit]) -> set[str]:
+def list_exited(records: ClusterRecords, units: Iterable[Unit]) -> set[str]:
     """Return the names of those units whose replicas have all exited with 0, also on a machine that is lost."""
     states: dict[str, list[UnitState]] = {}
-    for state in image.states.values():
+    for state in records.states.values():
         states.setdefault(state.name, []).append(state)
     return {
         one.name
         for one in units
-        if has_exited(one, states.get(one.name, ()), image.targets.get(one.name, Target()).exited)
+        if has_exited(one, states.get(one.name, ()), records.targets.get(one.name, Target()).exited)
     }
 
 
-def find_exit(image: Image, names: Collection[str]) -> Failure | None:
+def find_exit(records: ClusterRecords, names: Collection[str]) -> Failure | None:
     """Return the failure of one of these replicas that has exited with 0, and stays so."""
-    for one in image.states.values():
-        if one.name in names and one.name in image.units and one.sub == "exited":
-            return describe_late_failure(image.units[one.name].application, one.name, one.machine, "exited")
+    for one in records.states.values():
+        if one.name in names and one.name in records.units and one.sub == "exited":
+            return describe_late_failure(records.units[one.name].application, one.name, one.machine, "exited")
     return None
 
 
@@ -145,11 +146,11 @@ class FailureDetector:
         return found
 
 
-def with_names(image: Image, text: str) -> str:
+def with_names(records: ClusterRecords, text: str) -> str:
     """Return a sentence with host names in place of machine ids."""
-    for machine_id, place in image.places.get("", {}).items():
+    for machine_id, place in records.places.get("", {}).items():
         text = text.replace(machine_id, place.partition("/")[0])
-    for machine in image.presence.values():
+    for machine in records.presence.values():
         text = text.replace(machine.id, machine.name or machine.id[:8])
     return text
 
@@ -161,20 +162,20 @@ def _replica(state: UnitState, wanted_hash: str) -> Replica:
     )
 
 
-def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUnit, ...]:
+def stored_units(records: ClusterRecords, applications: Collection[str]) -> tuple[StoredUnit, ...]:
     """Return all units of the cluster; those of these applications with how they are doing."""
-    owners = {name: unit.application for name, unit in image.units.items()}
-    seen = observe(image, {name for name, owner in owners.items() if owner in applications})
-    states: dict[str, list[records.UnitState]] = {}
+    owners = {name: unit.application for name, unit in records.units.items()}
+    seen = observe(records, {name for name, owner in owners.items() if owner in applications})
+    states: dict[str, list[api_records.UnitState]] = {}
     for state in seen.states:
         states.setdefault(state.name, []).append(state)
-    units, pending = [], list_pending(image, *applications)
-    for name, unit in sorted(image.units.items()):
+    units, pending = [], list_pending(records, *applications)
+    for name, unit in sorted(records.units.items()):
         options = unit.options if owners[name] else ()
         stored = StoredUnit(name, unit.desired, options, owners[name], unit.mark("Service"), claims=unit.claims)
-        stored = replace(stored, last_machine=image.targets.get(name, Target()).last_machine)
+        stored = replace(stored, last_machine=records.targets.get(name, Target()).last_machine)
         if name not in seen.units:  # whose plan may have to be beside it
-            target = image.targets.get(name, Target()).machine
+            target = records.targets.get(name, Target()).machine
             stored = replace(stored, replicas=(Replica(target),) if target else ())
         if record := seen.units.get(name):
             own = states.get(name, [])
@@ -183,8 +184,8 @@ def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUni
                 stored,
                 up=step.kind in (DONE, ENDED) and name not in pending,
                 unplaced=record.has_no_place,
-                reason=with_names(image, record.reason) if record.reason else "",
-                replicas=tuple(_replica(image.states[one.machine_id, name], record.hash) for one in own),
+                reason=with_names(records, record.reason) if record.reason else "",
+                replicas=tuple(_replica(records.states[one.machine_id, name], record.hash) for one in own),
             )
         units.append(stored)
     return tuple(units)
@@ -197,9 +198,9 @@ def count_units(units: Collection[StoredUnit]) -> tuple[int, int]:
     return sum(unit.up and not unit.has_exited for unit in launched), len(launched) + len(stopped)
 
 
-def cluster_machines(image: Image, peers: Mapping[str, Peer]) -> tuple[ClusterMachine, ...]:
+def cluster_machines(records: ClusterRecords, peers: Mapping[str, Peer]) -> tuple[ClusterMachine, ...]:
     """Return the machines that are present, by name."""
-    machines = sorted(image.machines().values(), key=lambda one: (one.name, one.id))
+    machines = sorted(records.machines().values(), key=lambda one: (one.name, one.id))
     subnets = {machine: peer.subnet for machine, peer in peers.items()}
     return tuple(
         ClusterMachine(

@@ -9,21 +9,21 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from ...client.overview import AddressView, ApplicationView, MachineView, ReleaseView, ReplicaView
-from ...client.service_names import name_replica, short_name, with_replica_names
-from ...common.releases import Application, Replica, StoredUnit
 from ...common.unit.name import is_template, name_timer
 from ...common.unit.progress import FAILED, LOOPING, REFUSED, STARTING, UP, standing
+from ...messages.overview import AddressView, ApplicationView, MachineView, ReleaseView, ReplicaView
+from ...messages.releases import Application, Replica, StoredUnit
+from ...messages.service_names import name_replica, short_name, with_replica_names
 from ...plan.addresses import Address
-from ..engine.image import Image
-from ..engine.job_notices import find_record, is_scheduled
-from ..engine.notices import missed
+from ..leader.job_notices import find_record, is_scheduled
+from ..leader.notices import missed
+from ..leader.records import ClusterRecords
 from .observe import with_names
 
 _STATES = {UP: "running", STARTING: "starting", LOOPING: "restarting", FAILED: "failed", REFUSED: "failed"}
 
 
-def _judge(image: Image, unit: StoredUnit, replica: Replica) -> str:
+def _judge(records: ClusterRecords, unit: StoredUnit, replica: Replica) -> str:
     is_due = not unit.up and len(unit.replicas) <= 1  # a global unit is not up while any of its replicas is not
     ended = "stopped" if unit.state != "launched" else "waiting" if is_due else "completed"
     if not replica.machine:
@@ -33,15 +33,15 @@ def _judge(image: Image, unit: StoredUnit, replica: Replica) -> str:
     if replica.outdated and replica.active in ("active", "reloading"):
         return "outdated"  # it does not run the image beside which it is listed
     # a back-off is part of the next start
-    has_crashed = replica.active == "activating" and image.states[replica.machine, unit.name].crashes
+    has_crashed = replica.active == "activating" and records.states[replica.machine, unit.name].crashes
     if replica.last_error or (has_crashed and not replica.error):
         return _STATES[LOOPING]
     return _STATES.get(standing(replica.active, replica.sub, replica.error), ended)
 
 
-def _describe_job(view: ReplicaView, image: Image, machine: str) -> ReplicaView:
-    record, timer = find_record(image, image.units[view.unit], machine), image.units[name_timer(view.unit)]
-    is_on = is_scheduled(image, view.unit)
+def _describe_job(view: ReplicaView, records: ClusterRecords, machine: str) -> ReplicaView:
+    record, timer = find_record(records, records.units[view.unit], machine), records.units[name_timer(view.unit)]
+    is_on = is_scheduled(records, view.unit)
     is_never_due = is_on and record.timer == timer.revision and not record.due
     waits = "scheduled" if machine and not is_never_due else "waiting"
     return replace(
@@ -49,28 +49,28 @@ def _describe_job(view: ReplicaView, image: Image, machine: str) -> ReplicaView:
         state="running" if record.is_running else waits if is_on else "stopped",
         reason=view.reason or "its schedule has no next time" * is_never_due,
         schedule=next((one.value for one in timer.options if one.name == "OnCalendar"), ""),
-        last_run=record.last and replace(record.last, machine=image.host_name(record.last.machine)),
+        last_run=record.last and replace(record.last, machine=records.host_name(record.last.machine)),
         next_run=record.due if is_on and record.timer == timer.revision else 0,
     )
 
 
-def list_replicas(image: Image, units: Sequence[StoredUnit]) -> Iterator[ReplicaView]:
+def list_replicas(records: ClusterRecords, units: Sequence[StoredUnit]) -> Iterator[ReplicaView]:
     """Yield the replicas of an application's units. What has no container is shown only if it is not up."""
     names = {one.name for one in units}
     for unit in (one for one in units if not is_template(one.name) and (one.claims.container or not one.up)):
-        for replica in sorted(unit.replicas, key=lambda one: image.host_name(one.machine)) or [Replica("")]:
+        for replica in sorted(unit.replicas, key=lambda one: records.host_name(one.machine)) or [Replica("")]:
             reason = replica.error or replica.last_error or ("" if unit.up else unit.reason)
             view = ReplicaView(
                 name_replica(unit.application, unit.name),
                 short_name(unit.application, unit.service),
                 unit.name,
-                _judge(image, unit, replica),
-                replica.machine and image.host_name(replica.machine),
+                _judge(records, unit, replica),
+                replica.machine and records.host_name(replica.machine),
                 unit.claims.image,
-                with_replica_names(with_names(image, reason), unit.application, names),
+                with_replica_names(with_names(records, reason), unit.application, names),
             )
-            is_job = unit.claims.container and name_timer(unit.name) in image.units
-            yield _describe_job(view, image, replica.machine) if is_job else view
+            is_job = unit.claims.container and name_timer(unit.name) in records.units
+            yield _describe_job(view, records, replica.machine) if is_job else view
 
 
 def _describe_address(application: str, one: Address) -> AddressView:
@@ -79,11 +79,11 @@ def _describe_address(application: str, one: Address) -> AddressView:
 
 
 def describe_application(
-    image: Image, history: Application, units: Sequence[StoredUnit], addresses: Sequence[Address]
+    records: ClusterRecords, history: Application, units: Sequence[StoredUnit], addresses: Sequence[Address]
 ) -> ApplicationView:
     """Return an application with these units and addresses. The times of its copies are those of copies that exist."""
-    name, backup = history.name, image.get_protection(history.name).backup
-    copies = [one.time for one in image.snapshots.values() if one.application == name and one.is_copy]
+    name, backup = history.name, records.get_protection(history.name).backup
+    copies = [one.time for one in records.snapshots.values() if one.application == name and one.is_copy]
     releases = (
         ReleaseView(
             *(one.number, one.state, one.created, one.author, one.commit, one.summary(name), one.message),
@@ -94,27 +94,27 @@ def describe_application(
     return ApplicationView(
         name,
         tuple(releases),
-        tuple(list_replicas(image, units)),
+        tuple(list_replicas(records, units)),
         tuple(_describe_address(name, one) for one in addresses),
         int(backup.time) if backup else 0,
         int(max(copies, default=0)),
-        any(one.application == name for one in image.volumes.values()),
+        any(one.application == name for one in records.volumes.values()),
         history.clone.source if history.clone else "",
     )
 
 
-def list_machines(image: Image) -> list[MachineView]:
+def list_machines(records: ClusterRecords) -> list[MachineView]:
     """Return the machines that are present or missed, by name."""
-    running = (one for one in image.states.values() if one.active == "active" and one.name in image.units)
+    running = (one for one in records.states.values() if one.active == "active" and one.name in records.units)
     counts, present = (
-        Counter(one.machine for one in running if image.units[one.name].claims.container),
-        image.machines(),
+        Counter(one.machine for one in running if records.units[one.name].claims.container),
+        records.machines(),
     )
     machines = []
-    for machine, place in missed(image.places.get("", {}), image).items():
+    for machine, place in missed(records.places.get("", {}), records).items():
         one = present.get(machine)
         state = "gone" if one is None else "faulty" if one.faults else "drained" if one.draining else "ready"
         machines.append(
-            MachineView(machine, image.host_name(machine), place.rpartition("/")[2], state, counts[machine])
+            MachineView(machine, records.host_name(machine), place.rpartition("/")[2], state, counts[machine])
         )
     return sorted(machines, key=lambda one: (one.name, one.id))

@@ -19,11 +19,22 @@ from functools import partial
 from typing import Any, Protocol, cast
 
 from ... import etcd as e
-from ...client.service_names import name_replica, short_name, with_replica_names
-from ...common.machine_calls import ListUnhealthyUnits, ReportNetwork
-from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.network import ApplicationNetwork
-from ...common.releases import (
+from ...common.unit.actions import (
+    JOURNAL_LINES,
+    Action,
+    Failure,
+    StepWait,
+    WantedUnit,
+    plan_actions,
+    program_lines,
+    steps,
+)
+from ...common.unit.claim import Claims
+from ...messages.figures import ReadFigures
+from ...messages.machine_calls import ListUnhealthyUnits, ReportNetwork
+from ...messages.machine_requests import MachineReport, MachineRequest
+from ...messages.releases import (
     DEPLOYED,
     DEPLOYING,
     FAILED,
@@ -37,29 +48,19 @@ from ...common.releases import (
     ReleaseUnit,
     ServiceProgress,
 )
-from ...common.unit.actions import (
-    JOURNAL_LINES,
-    Action,
-    Failure,
-    StepWait,
-    WantedUnit,
-    plan_actions,
-    program_lines,
-    steps,
-)
-from ...common.unit.claim import Claims
+from ...messages.service_names import name_replica, short_name, with_replica_names
 from ...plan.render.replica import START_SECONDS
 from ...plan.secrets import Mask
+from ...runtime.link import Link, MachineCall
+from ...runtime.tasks import cancel_and_wait
 from ...spec.deployment import Deployment
-from ..cluster.files import FileError, name_secrets_file
-from ..cluster.model import LAUNCHED, JobState, RecordError, Target, Unit, encode_record, encode_target, encode_unit
+from ...store.files import FileError, name_secrets_file
+from ...store.model import LAUNCHED, JobState, RecordError, Target, Unit, encode_record, encode_target, encode_unit
 from ..cluster.remote_exec import Answer, Request, ask_machine
-from ..engine.engine import Engine
-from ..runtime.tasks import cancel_and_wait
-from ..streams.figures import ReadFigures, gather_figures
-from ..streams.link import Link, MachineCall
-from ..volumes.leader import Leader, WorkError, read_current
-from ..volumes.migrations import has_stopped_service, list_pending
+from ..data.migrations import has_stopped_service, list_pending
+from ..data.work import Worker, WorkError, read_current
+from ..leader.loop import LeaderLoop
+from ..streams.figures import gather_figures
 from . import clones, error_rates, history, transition
 from .observe import (
     FailureDetector,
@@ -82,7 +83,7 @@ GATHER = 0.02  # seconds in which changes that come together are judged together
 PROGRESS_SECONDS = 0.25  # least time between two writes of progress
 UNIT_SECONDS = 0.01  # least time between two judgements, for each unit that is waited for
 WRITE_UNITS = 32  # in one transaction
-STATE_SECONDS = 2.0  # in which the engine hears of a state that a machine has written
+STATE_SECONDS = 2.0  # in which the leader hears of a state that a machine has written
 ANSWERS_SECONDS = 3.0  # between two looks at the answers of a release that is monitored
 LOG_SECONDS = 5.0
 LOG_LINE_MAX = 500
@@ -103,25 +104,25 @@ class Machines(Protocol):
 class Rollouts:
     """Runs one :class:`Phase` for each application that has an active release."""
 
-    def __init__(self, engine: Engine, store: ReleaseStore, machines: Machines) -> None:
-        self._engine = engine
+    def __init__(self, leader: LeaderLoop, store: ReleaseStore, machines: Machines) -> None:
+        self._leader = leader
         self._store = store
         self._machines = machines
 
     async def run(self) -> None:
-        """Work until it is cancelled, which the engine does when it stops leading."""
+        """Work until it is cancelled, which the leader does when it stops leading."""
         running: dict[str, tuple[Phase, asyncio.Task[None]]] = {}
         try:
             while True:
-                revision = self._engine.revision
+                revision = self._leader.revision
                 await self._reconcile(running)
-                await self._engine.changed_since(revision)
+                await self._leader.changed_since(revision)
                 await asyncio.sleep(GATHER)
         finally:
             await cancel_and_wait(*(task for _phase, task in running.values()))
 
     async def _reconcile(self, running: dict[str, tuple[Phase, asyncio.Task[None]]]) -> None:
-        applications = self._engine.image.applications
+        applications = self._leader.records.applications
         for name in {*running, *applications}:
             active = applications[name].active if name in applications else None
             if name in running and not running[name][0].is_for(active):
@@ -131,7 +132,7 @@ class Rollouts:
                 await asyncio.wait([task])
                 del running[name]
             if active and name not in running:
-                phase = Phase(self._engine, self._store, self._machines, applications[name], active)
+                phase = Phase(self._leader, self._store, self._machines, applications[name], active)
                 running[name] = phase, asyncio.create_task(phase.run())
 
 
@@ -139,15 +140,20 @@ class Phase:
     """One state of one release: deploying, monitoring or rolling back. It ends by storing the next state."""
 
     def __init__(
-        self, engine: Engine, store: ReleaseStore, machines: Machines, application: Application, status: ReleaseStatus
+        self,
+        leader: LeaderLoop,
+        store: ReleaseStore,
+        machines: Machines,
+        application: Application,
+        status: ReleaseStatus,
     ) -> None:
         self._execute, self._open_stream = machines.execute, machines.open_stream
-        self._engine = engine
+        self._leader = leader
         self._store = store
         self._application = application
         self._status = status
         self._name = application.name
-        self._leader = Leader(engine, store.etcd, partial(ask_machine, machines.execute))
+        self._worker = Worker(leader, store.etcd, partial(ask_machine, machines.execute))
         self._reported_at = 0.0
         self._mask = Mask()
         self._network: ApplicationNetwork | None = None
@@ -198,8 +204,8 @@ class Phase:
     async def _seed(self, release: Release) -> str:
         """Fill the volumes of a new clone, unless an earlier leader has gone on to its units. Returns why it failed."""
         try:
-            if release.seed.volumes and not any(one.name in self._engine.image.units for one in release.units):
-                await self._leader.fill(release.seed, self._status.token)
+            if release.seed.volumes and not any(one.name in self._leader.records.units for one in release.units):
+                await self._worker.fill(release.seed, self._status.token)
         except WorkError as error:
             return str(error)
         return ""
@@ -221,7 +227,7 @@ class Phase:
         up_since = self._status.ended or time.time()
         while True:
             await asyncio.sleep(ANSWERS_SECONDS)  # the proxies only count
-            machines = {machine: one.name for machine, one in self._engine.image.presence.items()}
+            machines = {machine: one.name for machine, one in self._leader.records.presence.items()}
             figures, now = await gather_figures(self._open_stream, machines, call), time.time()
             for service, own in figures.services.items():
                 old = error_rates.list_old_answers(own.answers, self._application, self._status, now)
@@ -231,25 +237,25 @@ class Phase:
                     unit = next(
                         one.name for one in release.units if one.service == service and one.name in release.replaced
                     )
-                    machine = next((at for at, name in self._engine.image.states if name == unit), "")
+                    machine = next((at for at, name in self._leader.records.states if name == unit), "")
                     return Failure(f"{text} ({before})", unit, machine, is_running=True)
 
     async def _watch_replicas(self, release: Release, answers: asyncio.Task[Failure]) -> None:
         """Watch the changed replicas until none has failed for ``release.monitor`` seconds."""
         allowed = dict.fromkeys(release.created, NEW_REPLICA_FAILURES) | dict.fromkeys(release.replaced, 1)
-        failures, detector = Counter[str](), FailureDetector(self._engine.image.states.values())
+        failures, detector = Counter[str](), FailureDetector(self._leader.records.states.values())
         end = time.monotonic() + release.monitor
         while True:
-            image = self._engine.image
-            launched = {name for name in allowed if name in image.units and image.units[name].desired == LAUNCHED}
-            for state, count in detector.detect(state for state in image.states.values() if state.name in launched):
+            records = self._leader.records
+            launched = {name for name in allowed if name in records.units and records.units[name].desired == LAUNCHED}
+            for state, count in detector.detect(state for state in records.states.values() if state.name in launched):
                 machine, name = state.machine, state.name
                 failures[name] += count
                 end = time.monotonic() + release.monitor
                 if failures[name] >= allowed[name] or state.active == "failed" or state.unhealthy:
                     what = "turned unhealthy" if state.unhealthy else "failed"
                     return await self._fail(release, describe_late_failure(self._name, name, machine, what))
-            failure = answers.result() if answers.done() else find_exit(image, launched & {*release.were_running})
+            failure = answers.result() if answers.done() else find_exit(records, launched & {*release.were_running})
             if failure:
                 return await self._fail(release, failure)
             if time.monotonic() < end:
@@ -263,7 +269,7 @@ class Phase:
 
     async def _unhealthy(self, names: Collection[str]) -> Failure | None:
         """Ask the machines of these replicas for one that fails its health check; its unit runs on all the same."""
-        machines = {machine for machine, name in self._engine.image.states if name in names}
+        machines = {machine for machine, name in self._leader.records.states if name in names}
         for machine, report in (await self._ask(machines, MachineRequest.of(ListUnhealthyUnits()))).items():
             if report.errors:
                 return Failure(f"The health of the replicas is not known, as machine {machine} {report.failure}")
@@ -279,15 +285,15 @@ class Phase:
         return await self._succeed(release)
 
     async def _roll_back(self, release: Release) -> None:
-        image = self._engine.image
-        unplaced = {name for name, unit in observe(image, image.units).units.items() if unit.has_no_place}
+        records = self._leader.records
+        unplaced = {name for name, unit in observe(records, records.units).units.items() if unit.has_no_place}
         release = replace(release, unplaced=(*release.unplaced, *unplaced))
         if failure := await self._converge(release, release.undo, release.network, release.undo_network):
             text = self._prepare_text(failure.text, release)
             return await self._end(FAILED, message=f"{self._status.message}. The rollback failed too: {text}")
         if release.seed.volumes:
-            await self._leader.discard(release.seed)
-            await clones.remove_data(self._leader, self._name)
+            await self._worker.discard(release.seed)
+            await clones.remove_data(self._worker, self._name)
         keys = self._store.keys
         removed = [keys.release(self._name, self._status.number), *map(keys.file, release.remove_files_on_undo)]
         await self._end(ROLLED_BACK, map(e.op_delete, removed))
@@ -298,7 +304,7 @@ class Phase:
         if not release.removes:
             return await self._end(DEPLOYED, (e.op_delete(keys.file(name)) for name in release.remove_files))
         if self._application.clone:
-            await clones.remove_data(self._leader, self._name)
+            await clones.remove_data(self._worker, self._name)
         # The history goes last: a client takes that for the end, and a next leader would find the files by it.
         self.is_ending = True
         empty = e.op_put(keys.release(self._name, self._status.number), '{"removes":true}')
@@ -309,7 +315,7 @@ class Phase:
         last += (
             [e.op_delete(keys.file(name_secrets_file(self._name)))] if self._application.clone else []
         )  # as its data
-        while not await self._store.write(replace(self._application, releases=()), last, [self._engine.guard]):
+        while not await self._store.write(replace(self._application, releases=()), last, [self._leader.guard]):
             await self._reread()
         log.info("application %s is removed", self._name)
         return None
@@ -317,7 +323,7 @@ class Phase:
     def _prepare_text(self, text: str, release: Release) -> str:
         """Return a text as the history may keep it: with the names that people know, and without secrets."""
         units = {one.name for one in (*release.units, *release.undo)}
-        return with_replica_names(with_names(self._engine.image, self._mask.apply(text)), self._name, units)
+        return with_replica_names(with_names(self._leader.records, self._mask.apply(text)), self._name, units)
 
     async def _fail(self, release: Release, failure: Failure) -> None:
         text = self._prepare_text(failure.text, release)
@@ -345,7 +351,7 @@ class Phase:
 
     def _actions(self, units: Sequence[ReleaseUnit]) -> list[Action]:
         wanted = [WantedUnit(unit.name, unit.state, unit.options, frozenset(unit.after)) for unit in units]
-        return plan_actions(wanted, observe(self._engine.image, {unit.name for unit in units}).units)
+        return plan_actions(wanted, observe(self._leader.records, {unit.name for unit in units}).units)
 
     async def _converge(
         self, release: Release, units: Sequence[ReleaseUnit], before: ApplicationNetwork, after: ApplicationNetwork
@@ -368,9 +374,9 @@ class Phase:
         """Store the units step by step, each step when the one before is up. ``done`` gets their names."""
         claims = {unit.name: unit.claims for unit in units if unit.state != "absent"}
         for step in steps(self._actions(units)):
-            delay = max(release.timeout, START_SECONDS) * meets_running_update(self._engine.image, step)
+            delay = max(release.timeout, START_SECONDS) * meets_running_update(self._leader.records, step)
             await self._store_units(release, step, claims)
-            failed = list_failed(self._engine.image, step)
+            failed = list_failed(self._leader.records, step)
             results = await asyncio.gather(*(self._start_again(*key, release.timeout) for key in failed))
             if failure := next(filter(None, results), None):
                 return failure
@@ -381,7 +387,7 @@ class Phase:
 
     async def _start_again(self, machine: str, name: str, seconds: float) -> Failure | None:
         """Start a replica that systemd has given up, as ``docker compose up`` does."""
-        before, request = self._engine.image.states.get((machine, name)), Request("restart", name)
+        before, request = self._leader.records.states.get((machine, name)), Request("restart", name)
         with suppress(e.EtcdError, TimeoutError):  # the wait that follows reports a replica that is still down
             async with asyncio.timeout(seconds):
                 answers = [one async for one in self._execute(machine, request)]
@@ -390,8 +396,8 @@ class Phase:
                 text = f"Replica {name_replica(self._name, name)} failed on machine {machine}"
                 return Failure(f"{text}, and does not start again: {why}", name, machine)
             async with asyncio.timeout(STATE_SECONDS):
-                while self._engine.image.states.get((machine, name)) == before:
-                    await self._engine.changed_since(self._engine.revision)
+                while self._leader.records.states.get((machine, name)) == before:
+                    await self._leader.changed_since(self._leader.revision)
         return None
 
     async def _store_network(self, network: ApplicationNetwork) -> None:
@@ -407,7 +413,7 @@ class Phase:
         A rollback goes on all the same: it brings back what was there, with whatever was wrong with that.
         """
         for machine, report in (
-            await self._ask(self._engine.image.presence, MachineRequest.of(ReportNetwork()))
+            await self._ask(self._leader.records.presence, MachineRequest.of(ReportNetwork()))
         ).items():
             if (errors := report.get(ReportNetwork).route_errors.get(self._name)) and self._status.state == DEPLOYING:
                 return Failure(f"Machine {machine} {errors[0]}")
@@ -416,19 +422,19 @@ class Phase:
     async def _ask(self, machines: Iterable[str], request: MachineRequest) -> dict[str, MachineReport]:
         """Return the reports by machine. That of one which does not answer is empty, and fails no release."""
         ids = sorted(machines)
-        return dict(zip(ids, await asyncio.gather(*(self._leader.ask(one, request) for one in ids)), strict=True))
+        return dict(zip(ids, await asyncio.gather(*(self._worker.ask(one, request) for one in ids)), strict=True))
 
     def _list_lacking_migrations(self) -> set[str]:
         """Return those that have to run again as the data have gone back in time, if they can now."""
-        image = self._engine.image
-        can_run = self._status.state == DEPLOYING and not has_stopped_service(image, self._name)
-        return list_pending(image, self._name) if can_run else set()
+        records = self._leader.records
+        can_run = self._status.state == DEPLOYING and not has_stopped_service(records, self._name)
+        return list_pending(records, self._name) if can_run else set()
 
     async def _store_units(self, release: Release, step: Sequence[Action], claims: Mapping[str, Claims]) -> None:
         # A machine that has given up an update tries it again when the unit has another revision.
-        given_up = {state.name for state in self._engine.image.states.values() if state.given_up}
+        given_up = {state.name for state in self._leader.records.states.values() if state.given_up}
         # A unit that a person has destroyed and submitted again has lost its claims.
-        stored = self._engine.image.units
+        stored = self._leader.records.units
         unclaimed = {name for name in claims if name in stored and stored[name].claims != claims[name]}
         again = given_up | unclaimed | self._list_lacking_migrations()
         changed = [one for one in step if one.kind != "none" or one.name in again]
@@ -442,15 +448,15 @@ class Phase:
             targets = [exits[one.name] for one in batch if one.name in exits]
             revision = await self._guarded([*(self._operation(one, claims) for one in batch), *targets])
             # etcd makes no revision for the removal of a key that is gone already
-            while self._engine.revision < revision and not self._is_stored(batch):
-                await self._engine.changed_since(self._engine.revision)
+            while self._leader.revision < revision and not self._is_stored(batch):
+                await self._leader.changed_since(self._leader.revision)
 
     async def _inherit_exits(self, release: Release, actions: Sequence[Action]) -> dict[str, e.Json]:
         """Return by unit the writes that keep a new clone from running on its data what has exited in its source."""
         if not (release.seed.volumes and (clone := Deployment.from_json(release.description))):
             return {}
-        _release, source = await read_current(self._leader.etcd, self._engine.image, release.seed.application)
-        services = clones.list_exited_services(self._engine.image, source, clone)
+        _release, source = await read_current(self._worker.etcd, self._leader.records, release.seed.application)
+        services = clones.list_exited_services(self._leader.records, source, clone)
         units = (Unit(one.name, one.options) for one in actions if one.state == LAUNCHED and not one.before)
         return {
             one.name: e.op_put(self._store.keys.target(one.name), encode_target(Target(exited=one.hash)))
@@ -459,7 +465,7 @@ class Phase:
         }
 
     def _is_stored(self, actions: Iterable[Action]) -> bool:
-        return all(action.state == "absent" and action.name not in self._engine.image.units for action in actions)
+        return all(action.state == "absent" and action.name not in self._leader.records.units for action in actions)
 
     def _operation(self, action: Action, claims: Mapping[str, Claims]) -> e.Json:
         key = self._store.keys.unit(action.name)
@@ -483,15 +489,15 @@ class Phase:
         """
         wait = StepWait(
             step,
-            release.timeout + delay + JOB_FINISH_SECONDS * ends_running_job(self._engine.image, step),
+            release.timeout + delay + JOB_FINISH_SECONDS * ends_running_job(self._leader.records, step),
             time.monotonic(),
             unplaced,
             partial(name_replica, self._name),
         )
         wait.trust_order()
         while True:
-            revision, begun = self._engine.revision, time.monotonic()
-            failure = wait.update(observe(self._engine.image, {action.name for action in wait.pending}), begun)
+            revision, begun = self._leader.revision, time.monotonic()
+            failure = wait.update(observe(self._leader.records, {action.name for action in wait.pending}), begun)
             wake_at, spent = wait.wake_at, time.monotonic() - begun
             if (
                 self._status.state == DEPLOYING
@@ -505,16 +511,16 @@ class Phase:
             if failure or not wait.pending:
                 return failure
             await self._pause(wake_at, revision)
-            # however large the release is, the engine and the containers that start keep most of the processor
+            # however large the release is, the leader and the containers that start keep most of the processor
             await asyncio.sleep(max(3 * spent, begun + min(len(wait.pending) * UNIT_SECONDS, 1.0) - time.monotonic()))
 
     def _progress(self, release: Release, wait: StepWait, done: Collection[str]) -> tuple[ServiceProgress, ...]:
-        image, pending = self._engine.image, {action.name for action in wait.pending}
+        records, pending = self._leader.records, {action.name for action in wait.pending}
         services = {unit.name: unit.service for unit in release.units}
         machines: dict[str, set[str]] = {}
-        for machine, name in image.states:
-            if name in services and machine in image.presence:
-                machines.setdefault(services[name], set()).add(image.presence[machine].name or machine[:8])
+        for machine, name in records.states:
+            if name in services and machine in records.presence:
+                machines.setdefault(services[name], set()).add(records.presence[machine].name or machine[:8])
         progress = []
         for change in self._status.changes:
             own = [name for name, service in services.items() if service == change.service]
@@ -530,7 +536,7 @@ class Phase:
         """Wait for a change in the registry after a revision (0: that of now), or until a time (monotonic)."""
         with suppress(TimeoutError):  # the caller looks at the clock
             async with asyncio.timeout(until - time.monotonic()):
-                await self._engine.changed_since(revision or self._engine.revision)
+                await self._leader.changed_since(revision or self._leader.revision)
         await asyncio.sleep(GATHER)
 
     # the application's record
@@ -541,14 +547,14 @@ class Phase:
         if not self.is_for(application.active):
             raise SupersededError
         if application.revision == self._application.revision:
-            await asyncio.sleep(1)  # another engine leads, and this one is about to hear of it
+            await asyncio.sleep(1)  # another machine leads, and this one is about to hear of it
         self._application, self._status = application, cast(ReleaseStatus, application.active)
 
     async def _guarded(self, operations: Sequence[e.Json]) -> int:
-        """Write if this engine leads and this phase is not over; returns etcd's revision."""
+        """Write if this loop leads and this phase is not over; returns etcd's revision."""
         key = self._store.keys.application(self._name)
         while True:
-            guards = [self._engine.guard, e.if_mod(key, self._application.revision)]
+            guards = [self._leader.guard, e.if_mod(key, self._application.revision)]
             if (result := await self._store.etcd.txn(guards, operations)).succeeded:
                 return result.revision
             await self._reread()
@@ -558,7 +564,7 @@ class Phase:
         while True:
             status = replace(self._status, **fields)
             changed = history.with_status(self._application, status)
-            if stored := await self._store.write(changed, more, [self._engine.guard]):
+            if stored := await self._store.write(changed, more, [self._leader.guard]):
                 self._application = stored
                 self._status = replace(status, state=self._status.state)
                 return

@@ -10,18 +10,18 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from ... import etcd as e
-from ...client.secrets import SecretInfo
-from ...client.service_names import short_name
 from ...common import codec
-from ...common.releases import Release
 from ...common.unit.records import FILES
+from ...messages.releases import Release
+from ...messages.secrets import SecretInfo
+from ...messages.service_names import short_name
 from ...plan.render.files import ENVIRONMENT, ClusterFile, files_of, user_of_template
 from ...plan.secrets import Mask, Secrets, list_outdated
 from ...spec import secret_uses
 from ...spec.deployment import Deployment
 from ...spec.replica import SECRET_PREFIX, reveal_secrets
 from ...spec.service import Service
-from ..cluster.files import File, FileStore, check, name_secrets_file
+from ...store.files import File, FileStore, check, name_secrets_file
 
 
 def to_stored(file: ClusterFile) -> File:

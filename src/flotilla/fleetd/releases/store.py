@@ -14,7 +14,8 @@ from typing import Any, cast
 
 from ... import etcd as e
 from ...common.network import ApplicationNetwork, Peer
-from ...common.releases import (
+from ...common.unit.records import BUILT
+from ...messages.releases import (
     Application,
     ApplicationSummary,
     Clone,
@@ -23,13 +24,12 @@ from ...common.releases import (
     ReleaseStatus,
     certificates_group,
 )
-from ...common.unit.records import BUILT
-from ...common.volumes import Volume
-from ..cluster.files import FileStore, is_versioned
-from ..cluster.model import decode_all, decode_record, encode_record
-from ..engine.image import Image
-from ..engine.notices import missed
-from ..volumes.store import merge_record, record_volumes
+from ...messages.volumes import Volume
+from ...store.files import FileStore, is_versioned
+from ...store.model import decode_all, decode_record, encode_record
+from ..data.volume_store import merge_record, record_volumes
+from ..leader.notices import missed
+from ..leader.records import ClusterRecords
 from . import history, observe
 
 _KINDS = ("unit", "target", "state", "presence", "metadata", "drain", "application")
@@ -45,11 +45,11 @@ class MixedVersionsError(ConflictError):
 
 
 @dataclass(frozen=True)
-class Snapshot:
+class ClusterView:
     """The cluster at one revision of etcd: as the planner takes it, and as records."""
 
     state: ClusterState
-    image: Image
+    records: ClusterRecords
     revision: int
 
 
@@ -82,13 +82,13 @@ class ReleaseStore:
         listing = await self.etcd.prefix(self.keys.release(name) if name else self.keys.all("release"))
         return [decode_record(Release, kv.key, kv.value) for kv in listing.kvs]
 
-    async def read_current(self, image: Image, name: str) -> tuple[Application, Release]:
+    async def read_current(self, records: ClusterRecords, name: str) -> tuple[Application, Release]:
         """Return an application's history and its current release; empty ones if it has none."""
-        if self.keys.application(name) in image.broken:
+        if self.keys.application(name) in records.broken:
             await self.application(name)  # raises the error that says what is wrong with it
-        if name not in image.applications:
+        if name not in records.applications:
             return Application(name), Release()
-        application = image.applications[name]
+        application = records.applications[name]
         release = application.current and await self.release(name, application.current.number)
         return application, release or Release()
 
@@ -96,44 +96,44 @@ class ReleaseStore:
         """Return an application and the cluster around it."""
         return (await self.read_snapshot(name)).state
 
-    async def read_snapshot(self, name: str, *more: str) -> Snapshot:
+    async def read_snapshot(self, name: str, *more: str) -> ClusterView:
         """Return what a release of an application is planned on, with the records of more kinds."""
         kvs, revision = await self._read("announce", "peer", "network", "volume", "snapshot", "protection", *more)
-        image = Image(self.keys, kvs)
+        records = ClusterRecords(self.keys, kvs)
         peers = decode_all(Peer, self.keys.peer(), kvs)
         announce = self.keys.all("announce")
-        expected = missed(image.places.get("", {}), image)
+        expected = missed(records.places.get("", {}), records)
         state = ClusterState(
-            *await self.read_current(image, name),
-            units=observe.stored_units(image, {name}),
-            machines=observe.cluster_machines(image, peers),
-            missing=tuple(sorted(place.partition("/")[0] for key, place in expected.items() if image.is_gone(key))),
-            announced=tuple(sorted({key.split("/")[-2] for key in image.creates if key.startswith(announce)})),
+            *await self.read_current(records, name),
+            units=observe.stored_units(records, {name}),
+            machines=observe.cluster_machines(records, peers),
+            missing=tuple(sorted(place.partition("/")[0] for key, place in expected.items() if records.is_gone(key))),
+            announced=tuple(sorted({key.split("/")[-2] for key in records.creates if key.startswith(announce)})),
             networks=decode_all(ApplicationNetwork, self.keys.network(), kvs),
-            volumes=tuple(image.volumes[key] for key in sorted(image.volumes)),
-            hosts={key: image.host_name(key) for key in image.places.get("", {}) if image.is_gone(key)},
-            etcd_members=len(image.etcd_members),
+            volumes=tuple(records.volumes[key] for key in sorted(records.volumes)),
+            hosts={key: records.host_name(key) for key in records.places.get("", {}) if records.is_gone(key)},
+            etcd_members=len(records.etcd_members),
         )
-        return Snapshot(state, image, revision)
+        return ClusterView(state, records, revision)
 
     async def read_releases(self, application: Application, states: Collection[str]) -> dict[int, Release]:
         """Return by number those stored releases of a history that are in one of these states."""
         numbers = [one.number for one in application.releases if one.state in states]
         return {number: one for number in numbers if (one := await self.release(application.name, number))}
 
-    async def read_image(self) -> Image:
+    async def read_records(self) -> ClusterRecords:
         """Return all that people are shown of applications."""
-        return Image(self.keys, (await self._read("volume", "snapshot", "protection", "job"))[0])
+        return ClusterRecords(self.keys, (await self._read("volume", "snapshot", "protection", "job"))[0])
 
     async def summaries(self) -> list[ApplicationSummary]:
         """Return all applications by name."""
-        image = Image(self.keys, (await self._read("volume"))[0])
-        names = {*image.applications}
-        units = observe.stored_units(image, names)
+        records = ClusterRecords(self.keys, (await self._read("volume"))[0])
+        names = {*records.applications}
+        units = observe.stored_units(records, names)
         summaries = []
         for name in sorted(names):
             own = [unit for unit in units if unit.application == name]
-            if latest := (one := image.applications[name]).latest:
+            if latest := (one := records.applications[name]).latest:
                 source = one.clone.source if one.clone else ""
                 summaries.append(ApplicationSummary(name, latest, *observe.count_units(own), source, one.expires))
         return summaries
@@ -166,7 +166,7 @@ class ReleaseStore:
 
     async def add_release(
         self,
-        snapshot: Snapshot,
+        view: ClusterView,
         release: Release,
         status: ReleaseStatus,
         volumes: Sequence[Volume],
@@ -177,22 +177,22 @@ class ReleaseStore:
         Returns None if the plan may no longer hold: since the snapshot any application has got a release, which may
         own the same things, or this history or one of these records has changed. Raises :class:`ConflictError`.
         """
-        application, image = snapshot.state.application, snapshot.image
+        application, records = view.state.application, view.records
         await self._check_files(release, is_rollback=bool(status.rollback_to))
         await record_volumes(self.etcd, self.keys, volumes[_VOLUMES_AT_ONCE:])
-        release = history.with_inherited_watch(release, application, snapshot.state.release)
+        release = history.with_inherited_watch(release, application, view.state.release)
         new = history.with_new_release(application, replace(status, created=int(time.time()), monitor=release.monitor))
-        had = {one.service: application.since.get(one.service, 0) for one in snapshot.state.own_units}
+        had = {one.service: application.since.get(one.service, 0) for one in view.state.own_units}
         since = {one.service: had.get(one.service, new.releases[-1].created) for one in release.units}
         new = replace(new, clone=clone or new.clone, since=since)
         writes = self._release_writes(application, new, release)
         # A rollback removes its release, which no guard sees; it has written the network before.
-        guards = [e.if_unchanged_since(self.keys.all(kind), snapshot.revision) for kind in ("release", "network")]
-        guards.append(e.if_mod(key := self.keys.protection(application.name), image.mod(key)))
+        guards = [e.if_unchanged_since(self.keys.all(kind), view.revision) for kind in ("release", "network")]
+        guards.append(e.if_mod(key := self.keys.protection(application.name), records.mod(key)))
         for volume in volumes[:_VOLUMES_AT_ONCE]:
             key = self.keys.volume(*volume.key)
-            writes.append(e.op_put(key, encode_record(merge_record(image.volumes.get(volume.key), volume))))
-            guards.append(e.if_mod(key, image.mod(key)))
+            writes.append(e.op_put(key, encode_record(merge_record(records.volumes.get(volume.key), volume))))
+            guards.append(e.if_mod(key, records.mod(key)))
         if stored := await self.write(new, writes, guards):
             await self.prune(application.name)
         return stored

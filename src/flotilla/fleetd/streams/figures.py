@@ -6,50 +6,19 @@
 from __future__ import annotations
 
 import asyncio
-import base64
 import json
-import struct
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import closing
-from dataclasses import dataclass
 
-from ...client import stream_calls as calls
-from ...client.overview import SLOT_SECONDS, SLOTS, Day, Figures, ServiceFigures, Usage
 from ...common import codec
-from .link import GoneError, MachineCall, Open
+from ...messages import stream_calls as calls
+from ...messages.figures import ReadFigures, add_usages, pack_day, unpack_day
+from ...messages.overview import SLOT_SECONDS, Figures, ServiceFigures, Usage
+from ...runtime.link import GoneError, MachineCall, Open
 
 #: Seconds for which a machine's answer is waited for.
 SECONDS = 8.0
-_POINT = struct.Struct(f"<{len(Usage._fields)}f")
-
-
-@dataclass(frozen=True)
-class ReadFigures(calls.StreamCall):
-    """Give the :class:`Figures` of these services, or of all, in JSON. The supervisor answers it."""
-
-    name = "read-figures"
-    services: tuple[str, ...] = ()
-    with_day: bool = False
-    with_answers: bool = False
-
-
-def add_usages(usages: Iterable[Usage]) -> Usage:
-    """Return the sum of each field."""
-    return Usage(*map(sum, zip(*usages, strict=True)))
-
-
-def pack_day(points: Mapping[int, Usage]) -> Day:
-    """Return points, which are given by their slots, as far as they are within a day of the newest. Pure."""
-    if not points:
-        return Day()
-    slots = range(max(min(points), max(points) - SLOTS + 1), max(points) + 1)
-    return Day(slots[0], base64.b64encode(b"".join(_POINT.pack(*points.get(one, Usage())) for one in slots)).decode())
-
-
-def unpack_day(day: Day) -> dict[int, Usage]:
-    """Return the points of a day by their slots. Pure."""
-    return dict(enumerate(map(Usage._make, _POINT.iter_unpack(base64.b64decode(day.packed))), day.first))
 
 
 def add_figures(parts: Sequence[ServiceFigures], now: float) -> ServiceFigures:

@@ -16,11 +16,11 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 
-from ...client import stream_calls as calls
-from ...client.logs import PROXY, Line
 from ...common.journal import SERVICE_FIELD, UNIT_FIELD
 from ...common.unit.name import instance_of
-from .link import Channel
+from ...messages import stream_calls as calls
+from ...messages.logs import PROXY, Line
+from ...runtime.link import Channel
 from .processes import start_process
 
 #: Seconds of a processor that a search may take on one machine, unless it follows.

@@ -15,12 +15,12 @@ from contextlib import suppress
 from dataclasses import replace
 from operator import itemgetter
 
-from ...client import stream_calls as calls
-from ...client.logs import Line
 from ...common import codec
-from ..runtime.tasks import cancel_and_wait
+from ...messages import stream_calls as calls
+from ...messages.logs import Line
+from ...runtime.link import GoneError, Link, MachineCall, Open
+from ...runtime.tasks import cancel_and_wait
 from .journal import ReadLogs
-from .link import GoneError, Link, MachineCall, Open
 
 #: Seconds for which a followed line waits for older ones of other machines.
 HOLD = 0.2

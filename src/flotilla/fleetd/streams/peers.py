@@ -20,14 +20,14 @@ from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 from ... import etcd as e
-from ...client import stream_calls as calls
-from ...common.certificate import build_self_signing_command
 from ...common.network import Peer
 from ...common.reserved_ports import STREAM_PORT
 from ...common.unit.name import is_machine_id
-from ..cluster.keys import Keys
-from ..cluster.model import Machine, RecordError, decode_machine, decode_record
-from .link import GoneError, Link, MachineCall
+from ...messages import stream_calls as calls
+from ...runtime.certificate import build_self_signing_command
+from ...runtime.link import GoneError, Link, MachineCall
+from ...store.keys import Keys
+from ...store.model import Machine, RecordError, decode_machine, decode_record
 
 log = logging.getLogger(__name__)
 

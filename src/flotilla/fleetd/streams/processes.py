@@ -12,9 +12,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import NamedTuple
 
-from ...client import stream_calls as calls
 from ...common.layout import installed
-from .link import Channel, pass_input, run_beside, send_output
+from ...messages import stream_calls as calls
+from ...runtime.link import Channel, pass_input, run_beside, send_output
 
 
 class Process(NamedTuple):

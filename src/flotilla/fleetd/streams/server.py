@@ -11,14 +11,14 @@ from collections.abc import Callable, Mapping
 from contextlib import closing
 from functools import partial
 
-from ...client import stream_calls as calls
 from ...common import codec
 from ...common.network import CONTROL_SOCKET
 from ...common.unit.quadlet import service_of
+from ...messages import stream_calls as calls
+from ...messages.figures import ReadFigures
+from ...runtime.link import Link, MachineCall, answer, discard_input, finish, relay, run_beside
 from ..host.supervisor_client import SILENT
-from .figures import ReadFigures
 from .journal import ReadLogs, send_logs
-from .link import Link, MachineCall, answer, discard_input, finish, relay, run_beside
 from .processes import run_node
 from .unit_journal import ReadJournal, send_journal
 

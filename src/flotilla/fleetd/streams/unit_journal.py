@@ -10,10 +10,10 @@ from contextlib import aclosing, closing
 from dataclasses import dataclass
 
 from ... import etcd as e
-from ...client import stream_calls as calls
 from ...common import codec
+from ...messages import stream_calls as calls
+from ...runtime.link import Channel, GoneError, MachineCall, Open
 from ..cluster.remote_exec import Answer, Request, command, run
-from .link import Channel, GoneError, MachineCall, Open
 
 
 @dataclass(frozen=True)

@@ -10,12 +10,12 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
 
-from ...client.access import AccessList
-from ...common.image_names import find_builder, is_kept_name
-from ...common.machine_calls import ListResources
-from ...common.machine_requests import MachineReport
-from ...common.releases import ClusterState, Release
 from ...common.unit.records import FILES
+from ...messages.access import AccessList
+from ...messages.image_names import find_builder, is_kept_name
+from ...messages.machine_calls import ListResources
+from ...messages.machine_requests import MachineReport
+from ...messages.releases import ClusterState, Release
 from ...spec.deployment import Deployment
 from ...spec.request import Deploy, Policy, ReleaseRequest
 from ...spec.service import Service

@@ -8,8 +8,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
-from ...client.stream_calls import BuildImage
-from ...common.image_names import find_builder
+from ...messages.image_names import find_builder
+from ...messages.stream_calls import BuildImage
 from ..errors import DeniedError
 from .names import PLAIN
 from .needs import Need, is_private_image

@@ -11,7 +11,7 @@ import time
 from collections.abc import Iterator
 from dataclasses import asdict, replace
 
-from ...client.access import ADMIN, ALL, ROLES, AccessList, Key, Limits
+from ...messages.access import ADMIN, ALL, ROLES, AccessList, Key, Limits
 from . import grants
 from .limits import describe_limits
 

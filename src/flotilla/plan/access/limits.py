@@ -11,9 +11,9 @@ from dataclasses import asdict, replace
 from fnmatch import fnmatchcase
 from typing import Any
 
-from ...client.access import Limits
-from ...common.releases import ClusterState
-from ...common.volumes import size_text
+from ...messages.access import Limits
+from ...messages.releases import ClusterState
+from ...messages.volumes import size_text
 from ...spec.container import ContainerConfig, merge_configs
 from ...spec.deployment import Deployment
 from ...spec.run_options import parse_size

@@ -13,9 +13,9 @@ import re
 from collections.abc import Collection, Iterable, Iterator
 from functools import cached_property
 
-from ...client.service_names import service_name
-from ...common.releases import ClusterState, StoredUnit
 from ...common.unit.name import expand
+from ...messages.releases import ClusterState, StoredUnit
+from ...messages.service_names import service_name
 
 #: The cluster makes groups of files and clones with these endings for the application whose name is before them.
 RESERVED_ENDINGS = ("-tls", "-verify")

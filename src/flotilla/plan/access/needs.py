@@ -13,11 +13,11 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ...common.image_names import is_kept_name
 from ...common.journal import UNIT_FIELD
-from ...common.protection import without_credentials
 from ...common.unit.name import expand
 from ...common.unit.records import FILES
+from ...messages.image_names import is_kept_name
+from ...messages.protection import without_credentials
 from ...spec.container import ContainerConfig, Mount, Port, Ulimit
 from ...spec.deployment import Deployment
 from ...spec.project_files import ProjectFiles

@@ -12,8 +12,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from ...common.network import certificate_file
-from ...common.releases import certificates_group
 from ...common.unit.records import FILE_MAX
+from ...messages.releases import certificates_group
 from ...spec.container import map_texts
 from ...spec.deployment import Deployment
 from ...spec.project_files import pack

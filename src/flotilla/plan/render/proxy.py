@@ -12,7 +12,7 @@ import typing as t
 from dataclasses import asdict, replace
 
 from ...common.network import CERTIFICATES, Route, RouteOptions, title
-from ...common.releases import certificates_group
+from ...messages.releases import certificates_group
 from ...spec import proxy as _https
 from ...spec.proxy import Listen, Proxy
 from ...spec.service import Service

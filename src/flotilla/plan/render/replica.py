@@ -10,9 +10,9 @@ import hashlib
 import json
 from collections.abc import Sequence
 
-from ...common.image_names import is_kept_name
 from ...common.layout import USR
 from ...common.unit.records import FILES
+from ...messages.image_names import is_kept_name
 from ...spec.protection import parse_duration
 from ...spec.replica import ReplicaSpec
 from ...spec.service import TIME_LIMIT, Service

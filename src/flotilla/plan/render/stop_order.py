@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ...common.releases import ORDER_SLICE
+from ...messages.releases import ORDER_SLICE
 from ...spec.service import Service
 
 

@@ -6,8 +6,8 @@
 from __future__ import annotations
 
 from ...common.layout import USR
-from ...common.releases import SECTION
 from ...common.unit.option import UnitOption
+from ...messages.releases import SECTION
 
 #: The options of a unit file, as names and values, by their sections.
 Sections = dict[str, list[tuple[str, str]]]

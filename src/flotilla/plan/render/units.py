@@ -8,9 +8,9 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Mapping, Sequence
 
-from ...common.releases import ReleaseUnit
 from ...common.unit.claim import NO_CLAIMS
 from ...common.unit.records import FILES
+from ...messages.releases import ReleaseUnit
 from ...spec import namespaces, order
 from ...spec.deployment import Deployment
 from ...spec.replica import PlacedFile

@@ -17,8 +17,8 @@ import dns.exception
 import dns.message
 import dns.rdatatype
 
-from ...common import connections as c
-from ...common.connections import Attempt, Result
+from ...messages import connections as c
+from ...messages.connections import Attempt, Result
 from . import namespace
 
 #: Seconds for a connection, in which a lost SYN is sent again, and then for a response.

@@ -25,17 +25,8 @@ from ...common import codec
 from ...common.atomic_file import write_atomic
 from ...common.network import AWAIT_SECONDS, READY, AwaitedReplica, Endpoints
 from ...common.unit.records import KEPT, lacks_place
-from ...fleetd.cluster.model import (
-    LAUNCHED,
-    RecordError,
-    Target,
-    Unit,
-    UnitState,
-    decode_state,
-    decode_target,
-    decode_unit,
-)
-from ...fleetd.runtime.tasks import cancel_and_wait
+from ...runtime.tasks import cancel_and_wait
+from ...store.model import LAUNCHED, RecordError, Target, Unit, UnitState, decode_state, decode_target, decode_unit
 from .leases import Lease
 from .registry import Registry
 from .view import View

@@ -16,7 +16,7 @@ from functools import lru_cache
 from ipaddress import IPv4Network
 
 from ...common.network import SERVICE_NUMBERS, ApplicationNetwork, Endpoint, NetworkSettings, Peer, Route
-from ...common.route_syntax import CHEAP_HASH, PASSWORD_HASH, PATH, URL, USER, is_network, parse_rate
+from ...messages.route_syntax import CHEAP_HASH, PASSWORD_HASH, PATH, URL, USER, is_network, parse_rate
 from ...spec.proxy import PORTS_MAX
 
 log = logging.getLogger(__name__)

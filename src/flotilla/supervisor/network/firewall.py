@@ -14,8 +14,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from ...common.connections import FIREWALLD, IPTABLES, NFTABLES, UFW, Firewall
 from ...common.network import BRIDGE, INTERFACES
+from ...messages.connections import FIREWALLD, IPTABLES, NFTABLES, UFW, Firewall
 from .system import CommandError, ask_ip, run
 
 log = logging.getLogger(__name__)

@@ -12,9 +12,9 @@ from pathlib import Path
 from ... import etcd as e
 from ...common.atomic_file import write_atomic
 from ...common.config import Config, logins
-from ...fleetd.cluster.keys import Keys
-from ...fleetd.cluster.model import encode_record
-from ...fleetd.etcd_gateway.handover import ACCESS_FILE, CERTIFICATE_FILE, USERS_FILE, Access
+from ...messages.gateway_handover import ACCESS_FILE, CERTIFICATE_FILE, USERS_FILE, Access
+from ...store.keys import Keys
+from ...store.model import encode_record
 from .system import run
 
 UNIT, SOCKET = "flotilla-etcd-gateway.service", "flotilla-etcd-gateway.socket"

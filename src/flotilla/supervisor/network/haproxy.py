@@ -10,8 +10,8 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from ...common.connections import PROXY_STATUS
 from ...common.network import NO_OPTIONS, RELAY_ADDRESS, Route, RouteOptions, access_log, has_metadata, title
+from ...messages.connections import PROXY_STATUS
 from ...spec.proxy import HTTP, HTTPS
 from . import holding, route_rules
 from .checks import is_route

@@ -18,7 +18,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ...common.network import READY, Link, NetworkReport, Peer
-from ...fleetd.runtime.tasks import cancel_and_wait
+from ...runtime.tasks import cancel_and_wait
 from .view import View
 
 #: Sizes of packets that are tried below that of the interface. Each is that of a common link, less a tunnel or two.

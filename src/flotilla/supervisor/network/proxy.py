@@ -21,8 +21,8 @@ from pathlib import Path
 
 from ...common.atomic_file import write_atomic
 from ...common.network import CERTIFICATES, Route, certificate_file
-from ...common.releases import certificates_group
-from ...fleetd.cluster.files import Cipher, File, FileError
+from ...messages.releases import certificates_group
+from ...store.files import Cipher, File, FileError
 from . import haproxy, holding
 from .haproxy import ADMIN_SOCKET, MASTER_SOCKET, Configuration, Served, server_name
 from .system import CommandError, run

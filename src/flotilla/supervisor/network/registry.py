@@ -24,10 +24,10 @@ from ...common.atomic_file import write_atomic
 from ...common.config import Config, ConfigError, logins
 from ...common.network import ApplicationNetwork, DrainReport, Endpoints, NetworkSettings, Peer
 from ...common.unit.faults import NETWORK
-from ...fleetd.cluster import services
-from ...fleetd.cluster.keys import Keys
-from ...fleetd.cluster.model import RecordError, decode_all, decode_machine, encode_record
-from ...fleetd.runtime.tasks import cancel_and_wait
+from ...runtime.tasks import cancel_and_wait
+from ...store import services
+from ...store.keys import Keys
+from ...store.model import RecordError, decode_all, decode_machine, encode_record
 from . import checks
 from .view import View
 

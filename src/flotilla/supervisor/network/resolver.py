@@ -25,7 +25,7 @@ import dns.reversename
 import dns.rrset
 
 from ...common.network import Endpoint, NetworkService
-from ...fleetd.runtime.rate_limit import RateLimit
+from ...runtime.rate_limit import RateLimit
 from . import names, queries
 from .holding import HeldQueries
 from .view import View

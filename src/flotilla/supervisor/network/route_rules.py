@@ -9,7 +9,7 @@ import hashlib
 from collections.abc import Iterator
 
 from ...common.network import Route
-from ...common.route_syntax import parse_rate
+from ...messages.route_syntax import parse_rate
 
 #: The clients that a rate limit keeps count of; the one that was seen longest ago makes room.
 _COUNTED_CLIENTS = "100k"

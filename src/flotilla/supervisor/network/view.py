@@ -20,7 +20,7 @@ from ...common.network import (
     Peer,
     names_for,
 )
-from ...fleetd.cluster.services import Announcement
+from ...store.services import Announcement
 from .checks import is_within
 
 

@@ -94,7 +94,7 @@ function svg(tag, attributes, ...children) {
   return element;
 }
 
-/** The points of a Day of client/overview.py, each as its slot and its six figures. */
+/** The points of a Day of messages/overview.py, each as its slot and its six figures. */
 function unpackDay([first, packed]) {
   const data = new DataView(Uint8Array.from(atob(packed), (one) => one.charCodeAt(0)).buffer);
   const read = (point) => Array.from({ length: 6 }, (_, field) => data.getFloat32(24 * point + 4 * field, true));

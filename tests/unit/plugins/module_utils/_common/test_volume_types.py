@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from ansible_collections.flotilla.cluster.plugins.module_utils._common import codec
-from ansible_collections.flotilla.cluster.plugins.module_utils._common.volumes import Volume, VolumeList, VolumeStatus
+from ansible_collections.flotilla.cluster.src.flotilla.messages.volumes import Volume, VolumeList, VolumeStatus
 
 
 def test_a_list_of_volumes_is_decoded() -> None:

@@ -16,8 +16,8 @@ TWO = Machine("f2" + "0" * 30, "192.0.2.2", {}, draining=True)
 
 
 def test_the_beginning_of_an_id_is_enough():
-    assert fleet_machine.choose([ONE, TWO], "f2") == TWO
-    assert fleet_machine.choose([ONE, TWO], ONE.id) == ONE
+    assert fleet_machine.choose_machine([ONE, TWO], "f2", OptionError) == TWO
+    assert fleet_machine.choose_machine([ONE, TWO], ONE.id, OptionError) == ONE
 
 
 @pytest.mark.parametrize(
@@ -30,7 +30,7 @@ def test_the_beginning_of_an_id_is_enough():
 )
 def test_a_machine_that_is_not_clear_is_refused(machines, wanted, words):
     with pytest.raises(OptionError, match=words):
-        fleet_machine.choose(machines, wanted)
+        fleet_machine.choose_machine(machines, wanted, OptionError)
 
 
 @pytest.mark.parametrize(

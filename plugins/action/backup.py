@@ -1,0 +1,44 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Runs the module flotilla.cluster.backup, whose file has its documentation."""
+
+from __future__ import annotations
+
+import time
+import typing as t
+
+from ..plugin_utils._application import ClusterAction, Deadline, Values, run_operation
+
+# isort: split
+from ...src.flotilla.client.applications import Cluster
+from ...src.flotilla.messages.errors import CtlError
+from ...src.flotilla.messages.protection import VERIFY, make_request
+from ...src.flotilla.messages.volumes import BACKUP, Verification, format_iso_time
+
+
+class ActionModule(ClusterAction):
+    """The action that DOCUMENTATION of the module describes."""
+
+    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {
+        "application": {"type": "str", "required": True},
+        "max_age": {"type": "float", "default": 600.0},
+        "verify": {"type": "bool", "default": False},
+        "timeout": {"type": "float", "default": 3600.0},
+    }
+
+    def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
+        name, deadline, is_dry = asked["application"], Deadline(asked["timeout"]), self._task.check_mode
+        if not asked["max_age"] >= 0:
+            raise CtlError(f"max_age is {asked['max_age']:g}; give 0 seconds or more")
+        before, record = cluster.list_backups(name).backups, cluster.read_protection(name)
+        newest = record.backup.time if record.backup and record.backup.time in {one.time for one in before} else 0
+        kinds = [BACKUP] if not newest or newest < time.time() - asked["max_age"] else []
+        verified = record.verified.get(BACKUP, Verification())
+        kinds += [VERIFY[BACKUP]] if asked["verify"] and (kinds or verified.error or verified.time < newest) else []
+        for kind in () if is_dry else kinds:
+            run_operation(cluster, make_request(name, kind), deadline)
+        after = cluster.list_backups(name).backups if BACKUP in kinds and not is_dry else before
+        made = (time.time() if is_dry else after[-1].time) if BACKUP in kinds else newest
+        diff = {"before": {"newest": format_iso_time(newest)}, "after": {"newest": format_iso_time(made)}}
+        return {"changed": bool(kinds), "backups": [one.describe() for one in after], "diff": diff}

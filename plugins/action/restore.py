@@ -1,0 +1,75 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Runs the module flotilla.cluster.restore, whose file has its documentation."""
+
+from __future__ import annotations
+
+import typing as t
+from dataclasses import replace
+from datetime import datetime
+
+from ..plugin_utils._application import ClusterAction, Deadline, Values, run_operation
+
+# isort: split
+from ...src.flotilla.client.applications import Cluster
+from ...src.flotilla.messages.errors import CtlError
+from ...src.flotilla.messages.protection import RESTORE, VOLUME, RestorePlan, make_request
+from ...src.flotilla.messages.volumes import BACKUP, STANDBY, VolumeStatus, format_iso_time, list_lost
+
+
+def _parse_time(text: str) -> float:
+    try:
+        return max(datetime.fromisoformat(text).timestamp(), 1)
+    except (ValueError, OverflowError):
+        raise CtlError(f"time is {text!r}: give one in ISO 8601, such as 2026-12-20T10:00:00+01:00") from None
+
+
+def _repairs(plan: RestorePlan, own: t.Sequence[VolumeStatus]) -> bool:
+    """Whether a plan is for data that are missing. A lost volume that nothing needs any more replaces no sound ones."""
+    replaced = {(one.replaces, one.volume.name) for one in plan.volumes}
+    return not own or any(one.is_awaited for one in own) or bool(replaced & list_lost(own))
+
+
+def _is_restored(plan: RestorePlan, statuses: t.Sequence[VolumeStatus]) -> bool:
+    """Whether all volumes of a plan have last been restored from its copy."""
+    wanted = {(one.volume.id, one.volume.restored) for one in plan.volumes if not one.is_global}
+    return bool(wanted) and wanted <= {(one.volume.id, one.volume.restored) for one in statuses}
+
+
+class ActionModule(ClusterAction):
+    """The action that DOCUMENTATION of the module describes."""
+
+    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {
+        "application": {"type": "str", "required": True},
+        "time": {"type": "str"},
+        "source": {"type": "str", "default": ""},
+        "volumes": {"type": "list", "elements": "str", "default": []},
+        "timeout": {"type": "float", "default": 3600.0},
+    }
+
+    def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
+        name, source, deadline = asked["application"], asked["source"], Deadline(asked["timeout"])
+        until = _parse_time(asked["time"]) if asked["time"] else 0
+        origin = source if source in ("", BACKUP, STANDBY) else VOLUME
+        if until and origin not in ("", BACKUP):
+            raise CtlError(f"only backups have several times: leave out time, or source {source}")
+        is_chosen = bool(until) or origin == VOLUME
+        unchanged = {"changed": False, "volumes": [], "time": ""}
+        statuses = cluster.take_inventory().volumes
+        own = [one for one in statuses if one.volume.application == name and not one.volume.copy_of]
+        if own and not (is_chosen or list_lost(own)):
+            return unchanged
+        request = replace(make_request(name, RESTORE), dry_run=True, origin=origin, until=until)
+        request = replace(request, source=source if origin == VOLUME else "", volumes=tuple(asked["volumes"]))
+        plan = cluster.begin_operation(request).plan
+        if not (_repairs(plan, own) or (is_chosen and not _is_restored(plan, statuses))):
+            return unchanged
+        if not self._task.check_mode:
+            run_operation(cluster, request.pin(plan), deadline)
+        return {
+            "changed": True,
+            "volumes": sorted({one.volume.name for one in plan.volumes}),
+            "time": format_iso_time(plan.time),
+            "diff": {"prepared": "\n".join(plan.lines)},
+        }

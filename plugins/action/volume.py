@@ -1,0 +1,109 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Runs the module flotilla.cluster.volume, whose file has its documentation."""
+
+from __future__ import annotations
+
+import time
+import typing as t
+from dataclasses import replace
+
+from ..plugin_utils._application import ClusterAction, Deadline, Values
+
+# isort: split
+from ...src.flotilla.client.applications import Cluster
+from ...src.flotilla.common.unit.progress import DONE, ENDED, Goal, Patience, progress
+from ...src.flotilla.common.unit.records import choose_machine, with_names
+from ...src.flotilla.messages.errors import CtlError
+from ...src.flotilla.messages.machine_calls import RunVolumeTasks
+from ...src.flotilla.messages.machine_requests import COPY, MachineRequest, VolumeTask
+from ...src.flotilla.messages.volume_moves import choose, follow, matching
+from ...src.flotilla.messages.volumes import RECORDED, MoveRequest, Volume
+
+
+def _result(name: str, before: str, after: str, units: t.Sequence[str] = ()) -> dict[str, t.Any]:
+    sides = {
+        side: {"name": name, "machine": host} if host else {} for side, host in (("before", before), ("after", after))
+    }
+    return {"changed": before != after, "units": list(units), "diff": sides}
+
+
+def _await_units(cluster: Cluster, names: t.Collection[str], pause: t.Callable[[], None]) -> None:
+    patience = Patience()
+    while True:
+        units, states = cluster.fleet.units_named(set(names)), cluster.fleet.states_named(set(names))
+        steps = {
+            name: progress(
+                Goal(name, unit.desired_state, only_moves=True), unit, [one for one in states if one.name == name]
+            )
+            for name, unit in units.items()
+            if unit.desired_state != "inactive"
+        }
+        pending = {name: step for name, step in steps.items() if step.kind not in (DONE, ENDED)}
+        if not pending:
+            return
+        for name, step in pending.items():
+            if patience.left(name, step, time.monotonic()) == 0:
+                raise CtlError(with_names(f"the volumes have moved, but: {step.text}", cluster.fleet.machines()))
+        pause()
+
+
+def _copy(cluster: Cluster, asked: Values, volume: Volume) -> None:
+    task = VolumeTask(COPY, volume.name, volume.generation, source=asked["copy_of"])
+    reports = cluster.ask(MachineRequest.of(RunVolumeTasks((task,)), machines=[volume.machine]))
+    if why := reports[0].failure if reports else "it is not present":
+        raise CtlError(f"{asked['machine']} cannot copy {task.source}: {why}")
+    cluster.record_volume(replace(volume, used=True, size=reports[0].get(RunVolumeTasks)[0].size))
+
+
+def _have(cluster: Cluster, asked: Values, deadline: Deadline, check_mode: bool) -> dict[str, t.Any]:
+    statuses, name = [one for one in cluster.volume_statuses() if one.kind == RECORDED], asked["name"]
+    target = choose_machine(cluster.fleet.machines(), asked["machine"], CtlError) if asked["machine"] else None
+    if target and asked["copy_of"] and not matching(statuses, name, ""):
+        if not check_mode:
+            _copy(cluster, asked, Volume(name, target.id))
+        return _result(name, "", asked["machine"])
+    arrived = matching(statuses, name, target.id) if target else []
+    if arrived and not (asked["source"] and matching(statuses, name, asked["source"])):
+        return _result(name, arrived[0].host, arrived[0].host)
+    status = choose(statuses, name, asked["source"])
+    if target is None or target.id == status.volume.machine:
+        return _result(name, status.host, status.host)
+    plan = cluster.move_volume(MoveRequest(status.volume.name, status.volume.machine, target.id, check_mode))
+
+    def pause() -> None:
+        deadline.check(f"{name} is not in use on {plan.host} yet")
+        time.sleep(1)
+
+    if not check_mode:
+        follow(plan, cluster.volume_statuses, pause)
+        _await_units(cluster, plan.units, pause)
+    return _result(name, status.host, plan.host, plan.units)
+
+
+class ActionModule(ClusterAction):
+    """The action that DOCUMENTATION of the module describes."""
+
+    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {
+        "name": {"type": "str", "required": True},
+        "machine": {"type": "str"},
+        "source": {"type": "str", "default": ""},
+        "copy_of": {"type": "str"},
+        "state": {"type": "str", "choices": ["present", "absent"], "default": "present"},
+        "timeout": {"type": "float", "default": 3600.0},
+    }
+
+    def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
+        name, deadline = asked["name"], Deadline(asked["timeout"])
+        if asked["copy_of"] and not asked["machine"]:
+            raise CtlError("copy_of needs machine: name the one that has it")
+        if asked["state"] == "present":
+            return _have(cluster, asked, deadline, bool(self._task.check_mode))
+        statuses = cluster.volume_statuses()
+        if not matching(statuses, name, asked["source"]):
+            return _result(name, "", "")
+        status = choose(statuses, name, asked["source"])
+        if not self._task.check_mode:
+            cluster.remove_volume(*status.volume.key)
+        return _result(name, status.host, "")

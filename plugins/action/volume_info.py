@@ -1,0 +1,30 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Runs the module flotilla.cluster.volume_info, whose file has its documentation."""
+
+from __future__ import annotations
+
+import typing as t
+
+from ..plugin_utils._application import CONNECTION, ClusterAction, Values
+
+# isort: split
+from ...src.flotilla.client.applications import Cluster
+from ...src.flotilla.messages.volume_moves import describe
+from ...src.flotilla.messages.volumes import VolumeList
+
+
+class ActionModule(ClusterAction):
+    """The action that DOCUMENTATION of the module describes."""
+
+    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {
+        "application": {"type": "str"},
+        "refresh": {"type": "bool", "default": False},
+    }
+    OF_CONNECTION = (*CONNECTION, "timeout")
+
+    def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
+        listing = cluster.take_inventory() if asked["refresh"] else VolumeList(tuple(cluster.volume_statuses()))
+        own = (one for one in listing.volumes if asked["application"] in (None, one.volume.application))
+        return {"changed": False, "volumes": [*map(describe, own)], "failures": list(listing.failures)}

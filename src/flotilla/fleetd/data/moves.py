@@ -1,0 +1,258 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The leader's part of a move. All that it knows is in the records, so the next leader goes on with it.
+
+The record on the source counts until one transaction replaces it with that on the target. Whatever fails before, the
+data on the source are untouched, and their units start there again.
+
+A failover is a move whose data have another ``origin``, the standby copy. A move within one machine
+brings volumes into its pool, the file system with snapshots.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import secrets
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
+from typing import TypeVar
+
+from ... import etcd as e
+from ...messages.machine_requests import (
+    ENTER_POOL,
+    MARK,
+    PROMOTE,
+    RECEIVE,
+    RUN_COMMAND,
+    SERVE,
+    VolumeReport,
+    VolumeTask,
+)
+from ...messages.volumes import StoredSnapshot, Volume, covers, outermost, time_text
+from .migrations import list_undone
+from .users import Protected, Users
+from .volume_store import aborted, moved, write_records
+from .work import Worker, WorkError, generations
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+#: Seconds that units may take to stop.
+STOP_SECONDS = 3900.0
+#: Seconds of a copy after which so little has changed that another one would not shorten the pause.
+SHORT_COPY = 3.0
+
+
+class Move:
+    """The move of the volumes whose records have this token."""
+
+    def __init__(self, worker: Worker, token: str) -> None:
+        self._worker, self._leader, self._token = worker, worker.leader, token
+        first = self._group()[0]
+        self._source, self._target, self._origin = first.machine, first.target, first.origin
+        self._is_failover = bool(first.origin) and not first.stopped
+        """Whether it was begun as its machine is gone, and not for a fault."""
+
+    def _group(self) -> list[Volume]:
+        return [one for _key, one in sorted(self._leader.records.volumes.items()) if one.token == self._token]
+
+    async def run(self) -> None:
+        """Carry it out or end it. Raises EtcdError, after which it can be run again."""
+        try:
+            if self._source == self._target:
+                await self._enter_pool()
+            else:
+                await (self._recover() if self._origin else self._move())
+            log.info("move %s: the volumes are on machine %s", self._token, self._target)
+        except WorkError as error:
+            log.warning("move %s: %s", self._token, error)
+            reason = "" if self._is_failover and not self._leader.records.is_gone(self._source) else str(error)
+            await self._write(lambda group: aborted(group, reason))
+
+    async def _move(self) -> None:
+        if not self._group()[0].stopped:
+            sizes = {one.name: one.size for one in await self._catch_up()}
+            if await self._run_before_move():
+                await self._catch_up()
+            await self._write(
+                lambda group: [replace(one, stopped=True, size=sizes.get(one.name, one.size)) for one in group]
+            )
+        await self._watching(self._until_stopped())
+        await self._copy(final=True)
+        self._check_group()
+        # the last snapshot is on both machines, so the source is the standby from the first moment
+        group, stored = self._group(), self._leader.records.snapshots.values()
+        next_generations = {one.name: one.generation + 1 for one in group}
+        last = [one for one in stored if group and one.machine in (self._source, self._target) and one.is_of(group)]
+        turned = [replace(one, source=self._target, generations=next_generations, obstacle="") for one in last]
+        await self._write(lambda group: moved(group, keeps_copy=not turned), remove=True, snapshots=turned)
+
+    async def _catch_up(self) -> Sequence[VolumeReport]:
+        """Copy while the units run, for as long as that makes the last copy much shorter."""
+        before = math.inf
+        while True:
+            begun = time.monotonic()
+            reports, seconds = await self._copy(final=False), time.monotonic() - begun
+            if seconds < SHORT_COPY or seconds > 0.7 * before:
+                return reports
+            before = seconds
+
+    async def _run_before_move(self) -> bool:
+        """Run the units' ``before_move``, and return whether they have any."""
+        users = Users(self._leader.records)
+        commands = {name: text for name in users.of(self._group()) if (text := users.units[name].mark("BeforeMove"))}
+        for name, command in commands.items():
+            try:
+                await self._do(self._source, [VolumeTask(RUN_COMMAND, name, command=command)])
+            except WorkError as error:  # a machine that is lost ends the next copy, too
+                log.warning("move %s: before_move of %s has failed: %s", self._token, name, error)
+        return bool(commands)
+
+    async def _enter_pool(self) -> None:
+        await self._watching(self._until_stopped())
+        own = self._protected()
+        await self._do(
+            self._source, [VolumeTask(ENTER_POOL, own.application, final=True, volumes=generations(own.volumes))]
+        )
+        await self._write(lambda group: [replace(one, target="", token="", stopped=False) for one in group])
+
+    async def _recover(self) -> None:
+        """The target is made ready while the source's fence takes its time."""
+        records, own = self._leader.records, self._protected()
+        copy = self._worker.snapshot(self._target, own.application)
+        if not copy.can_replace(own.volumes):
+            raise WorkError("its standby copy has other volumes")
+        await self._do(self._target, [replace(self._promotion(own), snapshot=copy.name)])
+        loss = (
+            f"has started on {records.host_name(self._target)} with its standby copy of {time_text(copy.time)};"
+            f" what it has written on {records.host_name(self._source)} since is kept there, as VOLUME.aside-*"
+        )
+        await self._watching(self._until_stopped())
+        await self._watching(self._worker.await_fence(self._source))
+        self._check_group()
+        is_absent = [e.if_create(records.keys.presence(self._source), 0)] * self._is_failover
+        undone = list_undone(records, own.application, copy.migrations)
+        await self._write(
+            lambda group: [replace(one, undone=undone) for one in moved(group, time.time(), loss)],
+            remove=True,
+            guards=is_absent,
+        )
+
+    def _protected(self) -> Protected:
+        group = self._group()
+        if (
+            not group
+            or (own := Users(self._leader.records).protection(group[0])) is None
+            or own.volumes != tuple(group)
+        ):
+            raise WorkError("its application has changed meanwhile: try again")
+        return own
+
+    def _promotion(self, own: Protected) -> VolumeTask:
+        volumes = {one.name: one.generation + 1 for one in own.volumes}
+        content = StoredSnapshot(own.application, self._target, ids={one.name: one.id for one in own.volumes})
+        return VolumeTask(PROMOTE, own.application, token=self._token, volumes=volumes, content=content)
+
+    async def _write(
+        self,
+        change: Callable[[list[Volume]], list[Volume]],
+        remove: bool = False,
+        guards: Sequence[e.Json] = (),
+        snapshots: Sequence[StoredSnapshot] = (),
+    ) -> None:
+        """Replace the records, unless the move has ended, and return when the leader knows of it."""
+        leader = self._leader
+        while group := self._group():
+            if guards and (why := self._objection()):
+                raise WorkError(why)
+            all_guards = [leader.guard, *guards]
+            write = write_records(
+                self._worker.etcd, leader.records, change(group), group * remove, all_guards, snapshots
+            )
+            if await leader.await_write(write):
+                return
+        if remove:
+            raise WorkError("the move was cancelled")
+
+    def _objection(self) -> str:
+        """Why the move cannot go on, or ""."""
+        if self._is_failover and not self._leader.records.is_gone(self._source):
+            return "its machine is back"
+        lost = self._worker.lost(self._target) if self._origin else self._worker.lost(self._source, self._target)
+        return lost or ("" if self._group() else "the move was cancelled")
+
+    async def _watching(self, work: Awaitable[T]) -> T:
+        return await self._worker.watching(work, self._objection)
+
+    async def _do(self, machine: str, tasks: Sequence[VolumeTask]) -> Sequence[VolumeReport]:
+        return await self._watching(self._worker.do(machine, tasks))
+
+    def _running(self, names: Sequence[str]) -> list[str]:
+        """A job that has run to completion keeps its assignment, and runs no more."""
+        records = self._leader.records
+        if records.is_gone(self._source):
+            return []
+        copies = {name: records.assigns.get((self._source, name)) for name in names}
+        return [
+            name
+            for name, copy in copies.items()
+            if not (copy and copy.done) and (copy or (self._source, name) in records.states)
+        ]
+
+    async def _until_stopped(self) -> None:
+        names = Users(self._leader.records).of(self._group())
+        try:
+            async with asyncio.timeout(STOP_SECONDS):
+                while self._running(names):
+                    await self._leader.changed_since(self._leader.revision)
+        except TimeoutError:
+            raise WorkError(f"{', '.join(self._running(names))} did not stop") from None
+
+    def _check_group(self) -> None:
+        group, users = self._group(), Users(self._leader.records)
+        if more := {other.name for one in group for other in users.group(one)} - {one.name for one in group}:
+            raise WorkError(f"its services have got {', '.join(sorted(more))} meanwhile: move it again")
+        if taken := [one.name for one in group if (self._target, one.name) in self._leader.records.volumes]:
+            raise WorkError(f"the target has got its own {taken[0]} meanwhile: choose another machine")
+
+    async def _copy(self, final: bool) -> Sequence[VolumeReport]:
+        """Bring the target's copy up to date, and return what the source has said of its volumes."""
+        group, users = self._group(), Users(self._leader.records)
+        units, protected = users.of(group), users.protection(group[0]) if group else None
+        if protected and self._worker.snapshot(self._source, protected.application).is_of(group):
+            token, then = (self._token, self._promotion(self._protected())) if final else ("", None)
+            await self._watching(self._worker.send_snapshot(protected, self._target, units, token, then))
+            return ()
+        names = outermost(one.name for one in group)
+        own = {one.name: one for one in group if one.name in names}
+        common = VolumeTask("", "", token=self._token, password=secrets.token_hex(16), final=final, units=units)
+        source, target = await self._worker.address(self._source), await self._worker.address(self._target)
+        serves = [
+            replace(common, action=SERVE, name=name, peer=target, generation=one.generation * one.used)
+            for name, one in own.items()
+        ]
+        served = await self._do(self._source, serves)
+        old_copies = tuple(one.name for one in users.old_copies() if one.machine == self._target)
+        receives = [
+            replace(
+                common,
+                action=RECEIVE,
+                name=one.name,
+                generation=max(other.generation for other in group if covers(one.name, other.name)) + 1,
+                peer=source,
+                port=one.port,
+                size=one.size,
+                since=one.since,
+                old_copies=old_copies,
+            )
+            for one in served
+            if one.exists
+        ]
+        inner = [VolumeTask(MARK, one.name, one.generation + 1) for one in group if final and one.name not in names]
+        await self._do(self._target, [*receives, *inner])
+        return served

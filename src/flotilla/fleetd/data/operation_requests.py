@@ -1,0 +1,183 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Answers clients: lists backups, and plans and stores operations. Any fleetd does this for its own clients."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Iterable
+from contextlib import aclosing, suppress
+from dataclasses import replace
+
+from ... import etcd as e
+from ...messages.data_calls import ListBackups
+from ...messages.machine_requests import MachineRequest
+from ...messages.protection import (
+    COMMITTED,
+    MIGRATE,
+    RESTORE,
+    VERIFY,
+    BackupList,
+    Operation,
+    OperationRequest,
+    Protection,
+    RestorePlan,
+)
+from ...messages.volumes import BACKUP, STANDBY
+from ...spec.deployment import Deployment
+from ...store.keys import Keys
+from ...store.model import encode_record
+from ..leader.records import ClusterRecords
+from . import restore_plan
+from .users import RefusedError
+from .volume_store import Ask, VolumeStore
+from .work import read_current
+
+#: How many machines try to read a repository before that counts as impossible.
+READERS = 2
+
+
+def put_protection(keys: Keys, record: Protection) -> e.Json:
+    """Return the operation of etcd that stores a record."""
+    return e.op_put(keys.protection(record.application), encode_record(replace(record, revision=0)))
+
+
+async def write_protection(
+    client: e.Etcd, records: ClusterRecords, record: Protection, guards: Iterable[e.Json] = ()
+) -> int:
+    """Store a record unless it has changed since the image was read. Returns etcd's revision, or 0."""
+    key = records.keys.protection(record.application)
+    result = await client.txn([e.if_mod(key, records.mod(key)), *guards], [put_protection(records.keys, record)])
+    return result.revision if result.succeeded else 0
+
+
+def may_interrupt(new: Operation, running: Operation | None) -> bool:
+    """Whether an operation may begin now. What brings an application back does not wait for a backup or a check."""
+    if running is None:
+        return True
+    if running.kind == RESTORE:  # of the volumes without an application, each may be somebody else's
+        return new.kind == RESTORE and running.stage != COMMITTED and bool(new.application)
+    return new.kind == RESTORE or (new.kind == MIGRATE and running.kind != MIGRATE)
+
+
+def begin(record: Protection, operation: Operation) -> Protection:
+    """Return the record with a new operation. It starts what an interrupted one, or a broken restore, has stopped."""
+    earlier = (record.operation, record.ended.get(RESTORE) if operation.kind == RESTORE else None)
+    stopped = sorted({name for one in earlier if one for name in one.stopped})
+    return replace(record, operation=replace(operation, stopped=tuple(stopped)))
+
+
+def rank_readers(records: ClusterRecords, application: str) -> list[str]:
+    """Return the ids of the present machines, first those that are most likely to reach an application's backups."""
+    backup = records.get_protection(application).backup
+    writers = {one.machine for one in backup.volumes} if backup else set()
+    having = {one.machine for one in records.volumes.values() if one.application == application and not one.copy_of}
+    return sorted(
+        records.presence,
+        key=lambda one: (bool(records.presence[one].faults), one not in writers, one not in having, one),
+    )
+
+
+def _require_copy(kind: str, deployment: Deployment) -> None:
+    name = deployment.name
+    if not deployment.services:
+        raise RefusedError(
+            f"the cluster has no application {name}: see 'flotilla ls', or run this beside its compose file"
+        )
+    if kind == VERIFY[STANDBY] and not any(one.standby for one in deployment.services):
+        raise RefusedError(f"{name} has no standby: deploy it with one, such as x-flotilla: {{db: {{standby: 1m}}}}")
+    if kind != VERIFY[STANDBY] and not deployment.backup:
+        raise RefusedError(
+            f"{name} has no backups: deploy it with x-flotilla: {{backup: {{target: ..., password: ...}}}}"
+        )
+
+
+class Requests:
+    """Every call may raise ``EtcdError``, ``WorkError`` and ``RefusedError``."""
+
+    def __init__(self, client: e.Etcd, keys: Keys, ask: Ask) -> None:
+        self._etcd, self._keys, self._ask = client, keys, ask
+        self._volumes = VolumeStore(client, keys, ask)
+
+    async def wait(self, application: str, revision: int, seconds: float) -> Protection:
+        """Return an application's record as soon as its revision is not this one, or as it is after some seconds."""
+        listing = await self._etcd.range(key := self._keys.protection(application))
+        records = ClusterRecords(self._keys, listing.kvs)
+        if revision and records.mod(key) == revision:
+            with suppress(TimeoutError):  # the client asks again
+                async with asyncio.timeout(seconds), aclosing(self._etcd.watch(key, listing.revision + 1)) as batches:
+                    while records.mod(key) == revision:
+                        for change in await anext(batches):
+                            records.apply(change)
+        return records.get_protection(application)
+
+    async def _list(
+        self, records: ClusterRecords, deployment: Deployment, settings: str, first: str = ""
+    ) -> BackupList:
+        if not settings:
+            _require_copy(BACKUP, deployment)
+        failures, known = [], records.get_protection(deployment.name).get_repository_in_use(records.volumes.values())
+        for machine in sorted(rank_readers(records, deployment.name), key=first.__ne__)[:READERS]:
+            if not (report := await self._ask(machine, MachineRequest.of(ListBackups(settings, known=known)))).failure:
+                return report.get(ListBackups)
+            failures.append(f"{records.host_name(machine)}: {report.failure}")
+        raise RefusedError(next(iter(failures), "no machine is present"))
+
+    async def list_backups(self, application: str, settings: str) -> BackupList:
+        """Return what an application's repository has. ``settings`` is as in an ``OperationRequest``."""
+        records = await self._volumes.read_records()
+        _release, deployment = await read_current(self._etcd, records, application)
+        return await self._list(records, deployment, settings or deployment.backup_settings)
+
+    async def _plan_restore(
+        self, records: ClusterRecords, request: OperationRequest, deployment: Deployment, now: float
+    ) -> RestorePlan:
+        settings = request.settings or deployment.backup_settings
+        origin = request.origin or (
+            BACKUP if request.until else restore_plan.choose_origin(records, deployment.name, bool(settings))
+        )
+        lost = [
+            one.name
+            for one in records.volumes.values()
+            if one.application == deployment.name and restore_plan.is_lost(one, records)
+        ]
+        if origin == BACKUP and lost and deployment.services and not settings:
+            raise RefusedError(
+                f"{deployment.name} has neither backups nor a standby copy of {lost[0]}: bring its files with 'flotilla"
+                f" volume cp FOLDER {lost[0]}:', or begin without them: 'flotilla volume rm {lost[0]}'"
+            )
+        if origin == BACKUP:
+            listing = await self._list(records, deployment, settings, request.machine)
+            until = request.until or restore_plan.choose_time(records, deployment.name, listing)
+            newest = records.get_protection(deployment.name).backup
+            copy = restore_plan.choose_backup(listing, replace(request, until=until), settings, newest)
+        else:
+            copy = restore_plan.find_copy(records, replace(request, origin=origin))
+        if copy.plan.origin == STANDBY and request.until and int(copy.plan.time) > request.until:
+            raise RefusedError(f"there is only {copy.plan.title}, and nothing is replaced: run this again to take that")
+        return restore_plan.plan_restore(records, request, copy, now)
+
+    async def submit(self, request: OperationRequest) -> Operation:
+        """Store an operation for the leader and return it; or return the one that has to end first."""
+        while True:
+            records, now = await self._volumes.read_records(), time.time()
+            if request.destination:
+                request = replace(request, application=restore_plan.find_owner(records, request.destination))
+            record = records.get_protection(request.application)
+            if known := record.find(request.token):
+                return known
+            operation = Operation(request.application, request.kind, request.token, now)
+            if record.operation and not request.dry_run and not may_interrupt(operation, record.operation):
+                return record.operation
+            _release, deployment = await read_current(self._etcd, records, request.application)
+            if request.kind == RESTORE:
+                operation = replace(operation, plan=await self._plan_restore(records, request, deployment, now))
+            elif (own := records.applications.get(request.application)) and own.clone:
+                raise RefusedError(f"a clone has neither backups nor a standby: give -p {own.clone.source}")
+            else:
+                _require_copy(request.kind, deployment)
+            if request.dry_run or await write_protection(self._etcd, records, begin(record, operation)):
+                return operation

@@ -1,0 +1,251 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What all of the leader's work on volumes needs: asking machines, watching them, and sending snapshots."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import secrets
+import time
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import dataclass, replace
+from functools import reduce
+from typing import Any, TypeVar
+
+from ... import etcd as e
+from ...common.network import Peer
+from ...common.reserved_ports import REPLICA_PORTS
+from ...messages.data_calls import DiscardStaged, InstallVolumes, StageVolumes
+from ...messages.errors import VersionError
+from ...messages.machine_calls import RunVolumeTasks
+from ...messages.machine_requests import (
+    DROP_SNAPSHOTS,
+    RECEIVE_SNAPSHOT,
+    SEND_SNAPSHOT,
+    Call,
+    MachineReport,
+    MachineRequest,
+    VolumeReport,
+    VolumeTask,
+)
+from ...messages.protection import RestoredVolume, RestorePlan, SavedVolume
+from ...messages.releases import Release
+from ...messages.volumes import STANDBY, UNCHECKED, StoredSnapshot, Volume, format_aside_label
+from ...spec.deployment import Deployment
+from ...store.model import RecordError, decode_record, encode_record
+from ..leader.loop import LeaderLoop
+from ..leader.records import ClusterRecords
+from .migrations import find_settled_release, list_applied
+from .users import Protected
+from .volume_store import Ask, record_volumes, write_records
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+
+class WorkError(Exception):
+    """Why a move or a copy has to end."""
+
+
+def generations(volumes: Iterable[Volume]) -> dict[str, int]:
+    """Return what a task's ``volumes`` has of them."""
+    return {one.name: one.generation * one.used for one in volumes}
+
+
+def describe_snapshot(records: ClusterRecords, own: Protected, name: str, now: float) -> StoredSnapshot:
+    """Return the record of a snapshot that is about to be made on the volumes' machine."""
+    return StoredSnapshot(
+        *(own.application, own.machine, name, now, own.machine),
+        generations={one.name: one.generation for one in own.volumes},
+        ids={one.name: one.id for one in own.volumes},
+        release=find_settled_release(records, own.application),
+        migrations=list_applied(records, own.application),
+    )
+
+
+async def read_current(client: e.Etcd, records: ClusterRecords, application: str) -> tuple[Release, Deployment]:
+    """Return an application's current release and its description; empty ones without any. Raises WorkError."""
+    history = records.applications.get(application)
+    kv = (
+        await client.get(records.keys.release(application, history.current.number))
+        if history and history.current
+        else None
+    )
+    try:
+        release = decode_record(Release, kv.key, kv.value) if kv else Release()
+        return release, Deployment.from_json(release.description) or Deployment(application)
+    except (ValueError, VersionError) as error:
+        raise WorkError(f"the release of {application} cannot be read: {error}") from None
+
+
+@dataclass(frozen=True)
+class Worker:
+    """``ask`` has a machine answer a request. All methods raise :class:`WorkError` and EtcdError."""
+
+    leader: LeaderLoop
+    etcd: e.Etcd
+    ask: Ask
+
+    async def watching(self, work: Awaitable[T], objection: Callable[[], str]) -> T:
+        """Return the result of some work, or end it as soon as a change of the registry brings an objection."""
+        task, leader = asyncio.ensure_future(work), self.leader
+        try:
+            while not task.done():
+                if why := objection():
+                    raise WorkError(why)
+                change = asyncio.ensure_future(leader.changed_since(leader.revision))
+                try:
+                    await asyncio.wait([task, change], return_when=asyncio.FIRST_COMPLETED)
+                finally:
+                    change.cancel()
+            return task.result()
+        finally:
+            task.cancel()
+
+    def lost(self, *machines: str) -> str:
+        """Return a sentence if one of these machines is not present, else ""."""
+        records = self.leader.records
+        return next((f"machine {records.host_name(one)} was lost" for one in machines if records.is_gone(one)), "")
+
+    async def address(self, machine: str) -> str:
+        """Return a machine's address in the cluster's network."""
+        kv = await self.etcd.get(self.leader.keys.peer(machine))
+        try:
+            if kv:
+                return decode_record(Peer, kv.key, kv.value).gateway
+        except (RecordError, ValueError) as error:
+            log.warning("%s", error)
+        raise WorkError(f"{self.leader.records.host_name(machine)} is not in the cluster's network: run site.yml")
+
+    async def request(self, machine: str, *calls: Call[Any]) -> MachineReport:
+        """Have a machine answer calls without an error, unless it is lost meanwhile."""
+        report = await self.watching(self.ask(machine, MachineRequest(calls)), lambda: self.lost(machine))
+        if report.failure:
+            host = self.leader.records.host_name(machine)
+            raise WorkError(f"{host}{' did not answer' * bool(report.unreachable)}: {report.failure}")
+        return report
+
+    async def call(self, machine: str, call: Call[T]) -> T:
+        """Return a machine's result of one call."""
+        return (await self.request(machine, call)).get(type(call))
+
+    async def do(self, machine: str, tasks: Sequence[VolumeTask]) -> Sequence[VolumeReport]:
+        """Have a machine carry out tasks, and return a report for each."""
+        return await self.call(machine, RunVolumeTasks(tuple(tasks))) if tasks else ()
+
+    async def await_fence(self, machine: str) -> None:
+        """Return when a machine is present, or has surely stopped the units that must not run twice."""
+        leader = self.leader
+        while leader.records.is_gone(machine) and (seconds := leader.fenced_in(machine)):  # noqa: ASYNC110 (a deadline)
+            await asyncio.sleep(seconds)
+
+    async def fill(self, plan: RestorePlan, token: str) -> None:
+        """Make a plan's volumes, which nothing uses yet."""
+        parts, label = {one: plan.select(one) for one in plan.machines}, format_aside_label(time.time())
+        await run_together(
+            *(
+                self.request(one, StageVolumes(own), InstallVolumes(own, token, label), DiscardStaged(own))
+                for one, own in parts.items()
+            )
+        )
+
+    async def discard(self, plan: RestorePlan) -> None:
+        """Remove what was staged for a plan, on the machines that answer."""
+        for machine in plan.machines:
+            try:
+                await self.call(machine, DiscardStaged(plan.select(machine)))
+            except WorkError as error:
+                log.warning("staged data of %s are left: %s", plan.application, error)
+
+    async def amend(self, key: tuple[str, str], change: Callable[[StoredSnapshot], StoredSnapshot]) -> None:
+        """Change the record of a snapshot as it is now, if there is one; return when the leader knows of it."""
+        leader = self.leader
+        while (known := leader.records.snapshots.get(key)) and (new := change(known)) != known:
+            await leader.await_write(write_records(self.etcd, leader.records, guards=[leader.guard], snapshots=[new]))
+
+    async def rescue(self, copy: StoredSnapshot) -> None:
+        """Set aside, as volumes, what may be nowhere but in a standby copy, before that is replaced or removed."""
+        if not (names := copy.list_orphans(self.leader.records.volumes.values())):
+            return
+        label = format_aside_label(copy.time)
+        kept = Volume("", copy.machine, copy.application, used=True, label=label)
+        volumes = [replace(kept, name=f"{name}.{label}", copy_of=name) for name in names]
+        new = (one for one in volumes if one.key not in self.leader.records.volumes)
+        filled = tuple(RestoredVolume(one, SavedVolume(one.copy_of, copy.machine), in_pool=True) for one in new)
+        await self.fill(RestorePlan(STANDBY, copy.application, filled, snapshot=copy.name), copy.name)
+        await record_volumes(self.etcd, self.leader.keys, volumes)
+        if len(names) == len(copy.generations):  # it may be damaged, so the next copy must not build on it
+            await self.do(copy.machine, [VolumeTask(DROP_SNAPSHOTS, copy.application)])
+            await self.store([StoredSnapshot(copy.application, copy.machine)])
+        await self.amend(copy.key, lambda one: reduce(StoredSnapshot.without, names, one))
+
+    def snapshot(self, machine: str, application: str) -> StoredSnapshot:
+        """Return the record of a machine's snapshot, or an empty one."""
+        return self.leader.records.snapshots.get((machine, application), StoredSnapshot(application, machine))
+
+    async def store(self, new: Iterable[StoredSnapshot] = (), gone: Iterable[StoredSnapshot] = ()) -> None:
+        """Write and remove records of snapshots, and return when the leader knows of it. Only the leader has any."""
+        keys, known = self.leader.keys, self.leader.records.snapshots
+        puts = [e.op_put(keys.snapshot(*one.key), encode_record(one)) for one in new if known.get(one.key) != one]
+        if operations := [*puts, *(e.op_delete(keys.snapshot(*one.key)) for one in gone if one.key in known)]:
+            result = await self.etcd.txn([self.leader.guard], operations)
+            if not result.succeeded:
+                raise WorkError("another machine leads")
+            await self.leader.changed_since(result.revision - 1)
+
+    async def send_snapshot(
+        self, own: Protected, target: str, units: tuple[str, ...], token: str = "", then: VolumeTask | None = None
+    ) -> None:
+        """Make a snapshot of an application's volumes, have it on a second machine, and record it for both.
+
+        :param token: of a move for which this is the last copy, so that nothing may write to the volumes
+        :param then: what the target does with the snapshot
+        """
+        name, stored = own.application, self.leader.records.snapshots
+        for machine in (own.machine, target):
+            await self.rescue(self.snapshot(machine, name))
+        # first, so that what an interrupted copy leaves is removed one day
+        await self.store(self.snapshot(one, name) for one in (own.machine, target))
+        keep = tuple(sorted({one.name for one in stored.values() if one.application == name and one.name}))
+        number = max(
+            int(keep[-1].partition("-")[0]) + 1 if keep else 0, int(time.time())
+        )  # also after a restore of etcd
+        # a port for each application, from the end at which machines hand out least
+        port = REPLICA_PORTS[1] - sorted({one.application for one in stored.values()}).index(name)
+        task = VolumeTask("", name, token=token, port=port, password=secrets.token_hex(16), final=bool(token))
+        snapshot = f"{number:010d}-{secrets.token_hex(4)}"
+        task = replace(task, units=units, volumes=generations(own.volumes), snapshot=snapshot, keep=keep)
+        task = replace(task, content=(content := describe_snapshot(self.leader.records, own, snapshot, time.time())))
+        send = replace(task, action=SEND_SNAPSHOT, peer=await self.address(target))
+        receive = replace(task, action=RECEIVE_SNAPSHOT, peer=await self.address(own.machine))
+        more = [replace(then, snapshot=snapshot)] if then else []
+        await run_together(self.do(own.machine, [send]), self.do(target, [receive, *more]))
+        before = self.snapshot(target, name)
+        obstacle = before.obstacle if before.is_copy and before.release == content.release else UNCHECKED
+        new = [content, replace(content, machine=target, obstacle=obstacle, warning=before.warning)]
+        # nothing keeps other copies up to date from now on
+        others = (one for one in self.leader.records.snapshots.values() if one.application == name and one.name)
+        await self.store(
+            [*new, *(replace(one, late=True) for one in others if one.machine not in (own.machine, target))]
+        )
+
+
+async def run_together(*works: Awaitable[T]) -> list[T]:
+    """Return the results of work on several machines. Raises WorkError as soon as one has failed.
+
+    When one end of a copy fails, the other mostly does too, and either may have the reason.
+    """
+    tasks = [asyncio.ensure_future(work) for work in works]
+    try:
+        if tasks and (pending := (await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION))[1]):
+            await asyncio.wait(pending, timeout=1.0)
+        if errors := [error for task in tasks if task.done() and (error := task.exception())]:
+            raise WorkError("; ".join(map(str, errors)))
+        return [task.result() for task in tasks]
+    finally:
+        for task in tasks:
+            task.cancel()

@@ -1,0 +1,540 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a person has to do something about, in the whole cluster: one sentence each with a hint.
+
+Pure functions: problems are seen in what fleet knows, and those that last become notices. What heals by itself, as a
+reboot or a unit that moves, is over before that.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from typing import Any, NamedTuple
+
+from ...common.reserved_ports import VRRP_GROUP
+from ...common.unit.faults import SYSTEMD
+from ...common.unit.file import runs_once
+from ...common.unit.records import KEPT, Unit
+from ...messages.protection import CHECK, COMMITTED, MIGRATE, RESTORE, VERIFY
+from ...messages.releases import ROLLED_BACK, ReleaseStatus
+from ...messages.service_names import name_replica, short_name
+from ...messages.volumes import BACKUP, UNCHECKED, StoredSnapshot, VolumeIndex, advise_on_loss, time_text
+from ...store import model
+from ...store.model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
+from .records import ClusterRecords
+
+KINDS = ("command", "etcd", "job", "machine", "release", "unit")
+
+SOON = 60.0
+LATER = 600.0
+"""Seconds that a problem has to last. The longer one is for what a reboot explains."""
+OVER = 90.0
+"""Seconds after which a problem that is not seen any more is over: a fleetd that restarts has no warnings for a while,
+and a unit that ends again and again is up in between."""
+BACKUP_GRACE = 1800.0  # seconds after its time, beside those that the last one took, at which a backup is overdue
+FAILURES_TOLD = 86400  # seconds after which a failed release is no news
+MOST = 100  # notices in the list: it is one value in etcd
+MOST_SHOWN = 5  # at a login
+MOST_TOLD = 16 * 1024  # characters for the command: the kernel takes 128 KiB in one word
+
+_RELEASE = re.compile(r"release \S+ [0-9]+")  # the key of a failed release's notice
+
+
+@dataclass(frozen=True)
+class Notice:
+    """``subject`` says what it is about, and stays the same while figures in the text change."""
+
+    kind: str
+    subject: str
+    text: str
+    machine: str = ""
+    """The only machine that can say whether it is over; "" when others can."""
+    since: int = 0
+    """Seconds since the epoch."""
+    lasts: float = field(default=0.0, compare=False)
+    """Seconds for which it has to be seen before anybody is told."""
+    public: bool = False
+    """Whether the text has only our own words, names and figures. What a program has printed may hold a password."""
+
+    @property
+    def summary(self) -> str:
+        """What viewers and metrics get in place of the text."""
+        return (
+            self.text if self.public else f"{self.key} needs attention: 'fleetctl notices' tells an administrator why"
+        )
+
+    @property
+    def key(self) -> str:
+        return f"{self.kind} {self.subject}"
+
+
+@dataclass(frozen=True)
+class Record:
+    """What the leader keeps in etcd for all machines and for the next leader."""
+
+    notices: tuple[Notice, ...] = ()
+    machines: Mapping[str, str] = field(default_factory=dict)
+    """Names and addresses of all machines that are missed when they are gone, by id."""
+    told: Mapping[str, str] = field(default_factory=dict)
+    """What the command was told of and not yet that it is over: texts by key."""
+    etcd: Mapping[str, bool] = field(default_factory=dict)
+    """Every member of etcd, and whether it answers."""
+    failures: Mapping[str, str] = field(default_factory=dict)
+    """For each application, the token of the last failed release that the command was told of."""
+
+
+def encode(record: Record) -> str:
+    notices = [{name: value for name, value in asdict(one).items() if name != "lasts"} for one in record.notices]
+    return json.dumps(
+        {
+            "etcd": dict(record.etcd),
+            **({"failures": dict(record.failures)} if record.failures else {}),
+            "machines": dict(record.machines),
+            "notices": notices,
+            "told": dict(record.told),
+        },
+        sort_keys=True,
+        separators=(",", ":"),
+    )
+
+
+def decode(text: bytes | str) -> Record:
+    """An empty record for what is none: the leader writes it anew."""
+    try:
+        value = json.loads(text)
+        notices = tuple(
+            Notice(
+                one["kind"],
+                one["subject"],
+                _line(one["text"]),
+                one["machine"],
+                _moment(one["since"]),
+                public=one.get("public") is True,
+            )
+            for one in value["notices"]
+        )
+        answering = {url: answers is True for url, answers in value.get("etcd", {}).items()}
+        return Record(
+            notices, _texts(value["machines"]), _texts(value["told"]), answering, _texts(value.get("failures", {}))
+        )
+    except (ValueError, KeyError, TypeError, AttributeError):
+        return Record()
+
+
+def _texts(value: Mapping[str, str]) -> dict[str, str]:
+    return {key: _line(text) for key, text in value.items()}
+
+
+def _moment(value: object) -> int:
+    if isinstance(value, int) and 0 <= value < 2**40:
+        return value
+    raise ValueError(f"{value!r} is not a valid time")
+
+
+def _line(text: str) -> str:
+    """One line without control characters: what a unit's error holds must not move the cursor of who logs in."""
+    return "".join(char if char.isprintable() else "?" for char in " ".join(text.split()))
+
+
+# -- problems -------------------------------------------------------------------
+
+
+def _place(machine: Machine) -> str:
+    """Name and address of a machine, as far as they are known."""
+    return "/".join(part for part in (machine.name, machine.ip) if part)
+
+
+def _legend(machine_id: str, place: str) -> str:
+    """As fleetctl shows a machine to people."""
+    if "/" in place:
+        return place
+    return f"{machine_id[:8]}.../{place}" if place else machine_id
+
+
+def of_this_machine(machine: Machine, refusal: str, problem: str) -> Iterator[Notice]:
+    """What only the machine itself can tell, as it cannot write to etcd.
+
+    ``refusal``: why it follows no registry; ``problem``: why it is not present in etcd.
+    """
+    legend = _legend(machine.id, _place(machine))
+    if refusal:
+        yield Notice("machine", f"{machine.id} frozen", f"machine {legend} is frozen: {refusal}", lasts=SOON)
+    elif problem:
+        text = (
+            f"machine {legend} is cut off from the cluster, and its units run on as they are: {problem}; look at "
+            "'systemctl status etcd' on the members of etcd, and at 'journalctl -u fleet' here"
+        )
+        yield Notice("machine", f"{machine.id} cut off", text, lasts=SOON)
+
+
+def missed(known: Mapping[str, str], records: ClusterRecords) -> dict[str, str]:
+    """Names and addresses of machines that are to be there, by id. One that an operator has drained is let go.
+
+    A machine that drains itself to reboot writes who did it, and is missed when it does not return.
+    """
+    gone = {key: place for key, place in known.items() if records.is_gone(key) and records.draining.get(key) != "{}"}
+    return gone | {machine.id: _place(machine) for machine in records.presence.values()}
+
+
+def of_machines(machines: Mapping[str, str], records: ClusterRecords) -> Iterator[Notice]:
+    """Machines that are gone, and what those that are there, and members of etcd, say of themselves."""
+    for machine_id, place in machines.items():
+        if records.is_gone(machine_id):
+            text = (
+                f"machine {_legend(machine_id, place)} is gone: switch it on, or if it does not come back, run "
+                f"'flotilla drain {machine_id}', and it is missed no more"
+            )
+            yield Notice("machine", f"{machine_id} gone", text, lasts=LATER, public=True)
+    for machine in (*records.presence.values(), *records.members.values()):
+        legend = _legend(machine.id, _place(machine))
+        for kind, text in machine.faults.items():
+            # the others have lasted before the machine tells of them
+            yield Notice("machine", f"{machine.id} {kind}", f"machine {legend} {text}", lasts=SOON * (kind == SYSTEMD))
+        for warning in machine.warnings:
+            yield _of_warning(machine.id, legend, warning)
+
+
+def _of_warning(machine_id: str, legend: str, warning: str) -> Notice:
+    """What follows the first number changes from hour to hour. Whoever leads speaks for etcd, not for its machine."""
+    subject = re.split(r"\s\d", warning)[0]
+    if subject.startswith("etcd"):
+        return Notice("etcd", subject, warning, public=True)
+    return Notice("machine", f"{machine_id} {subject}", f"machine {legend}: {warning}", machine_id, public=True)
+
+
+def list_double_holders(records: ClusterRecords) -> Iterator[Notice]:
+    """Yield a notice for each floating address that several machines have. At a failover that is soon over."""
+    holders: dict[str, list[str]] = {}
+    for machine in records.presence.values():
+        for address in machine.floating:
+            holders.setdefault(address, []).append(records.host_name(machine.id))
+    for address, names in holders.items():
+        if len(names) > 1:
+            text = (
+                f"{len(names)} machines have the floating address {address} at once ({', '.join(sorted(names)[:5])}):"
+                f" let VRRP pass between them, as with 'ufw allow to {VRRP_GROUP}' or"
+                " 'firewall-cmd --add-protocol=vrrp'"
+            )
+            yield Notice("machine", f"floating {address}", text, lasts=SOON, public=True)
+
+
+def _name_unit(name: str, unit: model.Unit | None) -> str:
+    """Return what a sentence calls a unit: one of an application is a replica."""
+    return (
+        f"replica {name_replica(unit.application, name)} of {unit.application}"
+        if unit and unit.application
+        else f"unit {name}"
+    )
+
+
+def _advise_on_failure(unit: model.Unit) -> str:
+    if not unit.application:
+        return f"'fleetctl journal {unit.name}' tells why, 'fleetctl restart {unit.name}' tries again"
+    command, service = f"flotilla -p {unit.application}", short_name(unit.application, unit.mark("Service"))
+    again = "up" if unit.is_job else f"restart {service}"
+    return f"'{command} logs {service}' tells why, '{command} {again}' tries again"
+
+
+def of_units(records: ClusterRecords) -> Iterator[Notice]:
+    """Units that nothing but a person brings up."""
+    for name, unit in records.units.items():
+        target = records.targets.get(name, Target())
+        has_no_place = Unit(name, (), unit.desired, "", target.machine, target.reason).has_no_place
+        if has_no_place and unit.desired != INACTIVE and KEPT not in target.reason:
+            demands = "constraints" if unit.application else "section [X-Fleet]"
+            text = f"{_name_unit(name, unit)} has no machine: {target.reason}; change its {demands}, or the machines"
+            yield Notice("unit", name, text, lasts=LATER)
+    for machine_id, name in dict.fromkeys([*records.states, *records.assigns]):
+        state, wanted = records.states.get((machine_id, name)), records.units.get(name)
+        legend = _legend(machine_id, _place(records.presence.get(machine_id, Machine(machine_id))))
+        problems: list[Notice] = []
+        is_wanted = wanted is not None and wanted.desired != INACTIVE
+        is_meant = wanted is not None and (
+            wanted.is_global or records.targets.get(name, Target()).machine == machine_id
+        )
+        # a job's runs have notices of their own
+        has_run = wanted is not None and wanted.is_job and wanted.desired == LOADED and state and not state.error
+        if state and wanted and is_wanted and is_meant and not has_run:
+            # A unit that fails on one machine after the other is one problem.
+            subject = f"{name} {machine_id}" if wanted.is_global else name
+            problems += _of_state(state, wanted, subject, legend)
+        if (
+            not problems
+            and machine_id in records.presence
+            and (step := _due(records.assigns.get((machine_id, name)), state))
+        ):
+            why = f" ({state.error})" if state and state.error else ""
+            text = (
+                f"machine {legend} does not finish {step} {_name_unit(name, wanted)}{why}: 'systemctl list-jobs' and "
+                "'journalctl -u fleet' there tell what it waits for"
+            )
+            problems.append(Notice("unit", f"{name} {machine_id} stuck", text, lasts=LATER))
+        yield from problems
+
+
+def _due(assigned: Assignment | None, state: UnitState | None) -> str:
+    """What a machine still has to do to a unit, such as "stopping"; "" when the unit is as it was assigned.
+
+    It compares results only, so it finds an agent that waits whatever it waits for.
+    """
+    if assigned is None:
+        return "removing"
+    if state is None:
+        return "installing"
+    if state.active == "deactivating" or (state.job != assigned.desired and assigned.desired == LOADED):
+        return "stopping"
+    if state.active == "reloading" or state.hash != assigned.hash or state.digest not in ("", assigned.digest):
+        return "updating"
+    return "starting" if state.job != assigned.desired else ""
+
+
+def _describe_failure(name: str, release: ReleaseStatus, is_latest: bool = True) -> Notice:
+    what = "was rolled back" if release.state == ROLLED_BACK else "failed"
+    text = (
+        f"release {release.number} of {name} {what}: {release.message}{release.migrations_note}; see 'flotilla -p"
+        f" {name} history'{', and deploy again' if is_latest else '; a later release has followed'}"
+    )
+    return Notice("release", f"{name} {release.number}", _line(text))
+
+
+def of_releases(records: ClusterRecords) -> Iterator[Notice]:
+    """Releases that have failed while nobody waited for them."""
+    for name, application in records.applications.items():
+        if (latest := application.latest) and latest.has_failed and not latest.seen:
+            yield _describe_failure(name, latest)
+
+
+def list_new_failures(
+    records: ClusterRecords, told: Mapping[str, str], now: float
+) -> tuple[list[Notice], dict[str, str]]:
+    """Return the failed releases that the command has yet to be told of, and ``Record.failures`` once it was.
+
+    It is told of each, also of one that the person who deployed it has seen, or that the next has followed at once.
+    """
+    new, after = [], {name: token for name, token in told.items() if name in records.applications}
+    for name, application in records.applications.items():
+        known = next((one.number for one in application.releases if one.token == told.get(name)), 0)
+        for one in application.releases:
+            if one.has_failed and one.number > known and one.created > now - FAILURES_TOLD:
+                new.append(_describe_failure(name, one, one == application.latest))
+                after[name] = one.token
+    return new, after
+
+
+def list_cut_runs(records: ClusterRecords) -> Iterator[Notice]:
+    """Yield a notice for each job that was stopped in the middle of a run within the last day, unless it is removed."""
+    for (machine, name), moment in records.cuts.items():
+        if name in records.units:
+            application = records.units[name].application
+            job = short_name(application, records.units[name].mark("Service"))
+            text = (
+                f"job {job} of {application} was stopped on {records.host_name(machine)} at {moment}, before its run"
+                f" had finished: see 'flotilla -p {application} logs {job}', and repeat it with 'flotilla start' if need be"
+            )
+            yield Notice("job", f"{name} cut {moment}", text, public=True)
+
+
+def of_backups(records: ClusterRecords, now: float) -> Iterator[Notice]:
+    """Yield a notice for each backup that is overdue at a time since the epoch, and each operation that has failed."""
+    titles = {BACKUP: "backup", CHECK: "check of its repository", MIGRATE: "repetition of its migrations"}
+    titles |= {kind: f"verification of its {copy}" for copy, kind in VERIFY.items()}
+    for name in records.protections.keys() & records.applications.keys():
+        record, latest = records.protections[name], records.applications[name].latest
+        for kind, one in record.ended.items():
+            is_mended = kind in (MIGRATE, RESTORE) and latest is not None and latest.created > one.ended
+            if one.error and not is_mended and (kind in titles or one.stage == COMMITTED):
+                yield Notice(
+                    "release", f"{name} {kind}", f"{name}: the {titles.get(kind, kind)} has failed: {one.error}"
+                )
+        last = record.ended.get(BACKUP)
+        if 0 < record.backup_due < now - BACKUP_GRACE - (last.ended - last.begun if last and not last.error else 0):
+            newest = f"the newest is of {time_text(record.backup.time)}" if record.backup else "it has none"
+            text = f"the backup of {name} was due at {time_text(record.backup_due)}, and {newest}"
+            yield Notice("release", f"{name} backup overdue", f"{text}: run 'flotilla -p {name} backup'", public=True)
+        if record.warning and record.backup_due:
+            yield Notice("release", f"{name} backups", f"{name}: {record.warning}")
+
+
+def _list_standby_problems(one: StoredSnapshot, records: ClusterRecords) -> Iterator[Notice]:
+    name = one.application
+    if one.error:
+        yield Notice("release", f"{name} standby", f"{name}: {one.error}", lasts=SOON)
+    obstacle = f"its standby machine {records.host_name(one.machine)} {one.obstacle}" * (
+        one.obstacle not in ("", UNCHECKED)
+    )
+    if (problem := obstacle or one.warning) and one.is_copy and not one.late:
+        yield Notice("release", f"{name} standby check", f"{name}: {problem}", lasts=SOON if obstacle else LATER)
+    if one.late and all(
+        other.late or not other.is_copy for other in records.snapshots.values() if other.application == name
+    ):
+        text = (
+            f"the standby copy of {name} is of {time_text(one.time)}, too old for a failover: see 'flotilla volume ls'"
+        )
+        yield Notice("release", f"{name} standby late", text, public=True)
+
+
+def _list_unseen_writes(records: ClusterRecords) -> Iterator[Notice]:
+    """Yield a notice for project files that were written to on another machine than the one that a replica runs on."""
+    index = VolumeIndex(records.volumes.values())
+    apart = {
+        volume.key: unit
+        for unit in records.units.values()
+        for name in unit.data_if_written
+        for volume in index.named(name)
+        if records.targets.get(unit.name, Target()).machine not in ("", volume.machine)
+    }
+    for (machine, name), unit in apart.items():
+        text = (
+            f"a container has written to {name} on {records.host_name(machine)}, and {unit.name} runs elsewhere without"
+            f" that: deploy one replica, which then runs there, or give those data up with 'flotilla volume rm {name}'"
+        )
+        yield Notice("release", f"{unit.application} written {name} {machine}", text, lasts=SOON)
+
+
+def of_volumes(records: ClusterRecords) -> Iterator[Notice]:
+    """Volumes that a drain has not brought away, what failovers have lost, and standby copies that fail."""
+    yield from _list_unseen_writes(records)
+    for one in records.snapshots.values():
+        if one.application in records.applications:
+            yield from _list_standby_problems(one, records)
+    for (machine, name), volume in records.volumes.items():
+        if volume.loss:
+            subject = f"{volume.application} failover {volume.loss_time}"
+            yield Notice("release", subject, f"{volume.application or name} {volume.loss}")
+        if volume.missing:
+            text = (
+                f"{records.host_name(machine)} has lost the volume {name}: {advise_on_loss(name, volume.application)}"
+            )
+            yield Notice("machine", f"{machine} lost {name}", text, lasts=SOON, public=True)
+        if volume.error and machine in records.draining and machine in records.presence:
+            text = f"volume {name} stays on {records.host_name(machine)}, which is being drained: {volume.error}"
+            yield Notice("machine", f"{machine} volume {name}", text, lasts=SOON)
+
+
+def _of_state(state: UnitState, unit: model.Unit, subject: str, legend: str) -> Iterator[Notice]:
+    name, hint = _name_unit(unit.name, unit), _advise_on_failure(unit)
+    starts = state.active == "activating" and not runs_once(unit.options)
+    if state.error:
+        what = "runs, but" if state.active in ("active", "reloading") else f"cannot run on {legend}:"
+        yield Notice("unit", subject, f"{name} {what} {state.error}", lasts=SOON)
+    elif state.active == "failed" or state.keeps_failing:
+        yield Notice("unit", subject, f"{name} has failed on {legend}: {hint}", lasts=SOON, public=True)
+    elif starts or state.sub == "auto-restart":
+        yield Notice("unit", subject, f"{name} does not come up on {legend}: {hint}", lasts=LATER, public=True)
+
+
+def of_etcd(answering: Mapping[str, bool], broken: Iterable[str]) -> Iterator[Notice]:
+    """Members that do not answer, and records that cannot be read."""
+    silent = [member for member, answers in answering.items() if not answers]
+    spare = (len(answering) - 1) // 2 - len(silent)
+    may = f"{spare} more may fail" if spare > 0 else "no other one may fail"
+    for member in silent:
+        text = (
+            f"etcd {member} does not answer, and {may}: start it ('systemctl start etcd'), or replace it with "
+            "etcd_replace.yml"
+        )
+        yield Notice("etcd", f"{member} silent", text, lasts=LATER, public=True)
+    for key in broken:
+        text = f"the record {key} in etcd cannot be read: destroy its unit and submit it again, or remove the key"
+        yield Notice("etcd", key, text, lasts=LATER, public=True)
+
+
+def of_command(machine: Machine, failures: int) -> Iterator[Notice]:
+    """The command that shall tell of notices, after it has failed so often."""
+    if failures:
+        legend = _legend(machine.id, _place(machine))
+        text = (
+            f"fleet_notify_command has failed {failures} time{'s' * (failures > 1)} on {legend}, and is tried again: "
+            "'journalctl -t fleet-notify' there tells why"
+        )
+        yield Notice("command", "notify", text, public=True)
+
+
+def of_heartbeat(machine: Machine, problem: str) -> Iterator[Notice]:
+    """The heartbeat, while it does not arrive for this reason."""
+    if problem:
+        text = f"fleet_heartbeat_url fails on {_legend(machine.id, _place(machine))}, as {problem}: correct it"
+        yield Notice("machine", "heartbeat", text, lasts=LATER)
+
+
+# -- from problems to notices ---------------------------------------------------
+
+
+class Seen(NamedTuple):
+    """A problem with the moments (seconds of a clock that never jumps) at which it was seen first and last."""
+
+    notice: Notice
+    first: float
+    last: float
+
+
+def remembered(notices: Iterable[Notice], moment: float) -> dict[str, Seen]:
+    """What a leader begins with that did not see the problems of these notices itself."""
+    return {notice.key: Seen(notice, moment, moment) for notice in notices}
+
+
+def observe(
+    seen: Mapping[str, Seen], problems: Iterable[Notice], moment: float, time: float, away: Iterable[str] = ()
+) -> dict[str, Seen]:
+    """What is known of problems after another look.
+
+    ``time`` is that of the calendar. Of machines that are ``away`` nobody knows whether their problems are over.
+    """
+    silent = set(away)
+    after = {
+        key: one._replace(last=moment) if one.notice.machine in silent else one
+        for key, one in seen.items()
+        if moment - one.last < OVER or one.notice.machine in silent
+    }
+    for problem in problems:
+        known = after.get(problem.key)
+        first, since = (known.first, known.notice.since) if known else (moment, int(time))
+        # Of what was told already nobody waits for more: it has no time to last.
+        lasts = min(problem.lasts, known.notice.lasts) if known else problem.lasts
+        notice = replace(problem, text=_line(problem.text), since=since, lasts=lasts)
+        after[problem.key] = Seen(notice, first, moment)
+    # those of jobs come from records, which do not come and go
+    return {key: one for key, one in after.items() if one.notice.kind != "job" or one.last == moment}
+
+
+def due(seen: Mapping[str, Seen], present: Iterable[str] = ()) -> tuple[Notice, ...]:
+    """What is to be told, the oldest first. Nobody is asked to do something about machines that are ``present``."""
+    back = {f"machine {machine} gone" for machine in present}
+    lasting = [one.notice for key, one in seen.items() if one.last - one.first >= one.notice.lasts and key not in back]
+    return tuple(sorted(lasting, key=lambda notice: (notice.since, notice.key))[:MOST])
+
+
+# -- how people are told --------------------------------------------------------
+
+
+def login_text(notices: Sequence[Notice]) -> str:
+    """What a machine shows at a login; "" when there is nothing to do."""
+    if not notices:
+        return ""
+    lines = ["This cluster needs attention (fleetctl notices):"]
+    lines += [f"* {notice.text}" for notice in notices[:MOST_SHOWN]]
+    if len(notices) > MOST_SHOWN:
+        lines.append(f"* and {len(notices) - MOST_SHOWN} more")
+    return "\n".join(lines) + "\n"
+
+
+def unsent(record: Record, failures: Sequence[Notice] = ()) -> tuple[str, dict[str, str]]:
+    """What the command has not been told yet, a line each, and what it was told of when it has run.
+
+    :param failures: those of :func:`list_new_failures`; the notices of releases are not told a second time
+    """
+    # The command's own failures cannot be told by it.
+    now = {one.key: one.text for one in record.notices if one.kind != "command" and not _RELEASE.fullmatch(one.key)}
+    lines = [f"new: {one.text}" for one in failures]
+    lines += [f"new: {text}" for key, text in now.items() if key not in record.told]
+    lines += [f"over: {text}" for key, text in record.told.items() if key not in now]
+    return "\n".join(lines)[:MOST_TOLD], {key: record.told.get(key, text) for key, text in now.items()}
+
+
+def show(notice: Notice) -> dict[str, Any]:
+    """A notice as the API gives it."""
+    return {"kind": notice.kind, "since": notice.since, "summary": notice.summary, "text": notice.text}

@@ -1,0 +1,227 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The calls to a machine about all of its data, standby copies, backups and restores.
+
+``settings`` is always the name of the cluster's file with a repository's address and password.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from types import MappingProxyType
+from typing import Any
+
+from ..common.unit.claim import Claim
+from .machine_requests import COPY_SECONDS, LOOK_SECONDS, SLOW_SECONDS, Call
+from .protection import Backup, BackupList, RestorePlan
+from .volumes import Marker, StoredSnapshot, Volume
+
+#: The value of ``dump`` for which the machine knows folder and command.
+POSTGRES = "postgres"
+_NOTHING: Mapping[str, Any] = MappingProxyType({})
+
+
+@dataclass(frozen=True)
+class FoundVolume:
+    """A volume or folder that a machine has.
+
+    :ivar size: in bytes, and 0 if it was not measured
+    :ivar application: that it was made for, if it says so
+    """
+
+    name: str
+    marker: Marker | None = None
+    is_empty: bool = False
+    size: int = 0
+    application: str = ""
+
+
+@dataclass(frozen=True)
+class Inventory:
+    """All data of a machine. Its snapshots are the whole ones, the oldest first."""
+
+    volumes: tuple[FoundVolume, ...] = ()
+    snapshots: tuple[StoredSnapshot, ...] = ()
+
+
+@dataclass(frozen=True)
+class ListData(Call[Inventory]):
+    """List all named volumes, the folders with a marker, those of ``folders`` that exist, and the snapshots."""
+
+    name = "list-data"
+    seconds = LOOK_SECONDS
+    empty = Inventory()
+    folders: tuple[str, ...] = ()
+    measure: bool = False
+
+
+@dataclass(frozen=True)
+class StandbyNeeds:
+    """What a machine must have, and have free, to run an application's services with data.
+
+    :ivar snapshot: the name of its copy; "" for a machine that has none yet
+    :ivar paths: devices, files and folders of the machine
+    :ivar other_images: of services that may come there too, and for which a failover does not wait
+    """
+
+    application: str
+    snapshot: str = ""
+    volumes: tuple[str, ...] = ()
+    images: tuple[str, ...] = ()
+    paths: tuple[str, ...] = ()
+    containers: tuple[str, ...] = ()
+    ports: tuple[Claim, ...] = ()
+    other_images: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class StandbyReport:
+    """What a machine lacks of :class:`StandbyNeeds`. ``obstacle`` follows its name, and is "" if only images lack."""
+
+    has_copy: bool = True
+    missing_images: tuple[str, ...] = ()
+    obstacle: str = ""
+    missing_other_images: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class CheckStandbys(Call[Mapping[str, StandbyReport]]):
+    """Report, by application, whether the machine could take a failover now."""
+
+    name = "check-standbys"
+    seconds = 25
+    empty = _NOTHING
+    needs: tuple[StandbyNeeds, ...]
+
+
+@dataclass(frozen=True)
+class HashSnapshot(Call[Mapping[str, str]]):
+    """Return a hash of the files of each volume in a snapshot; nothing if the machine lacks that snapshot."""
+
+    name = "hash-snapshot"
+    seconds = COPY_SECONDS
+    empty = _NOTHING
+    application: str
+    snapshot: str
+
+
+@dataclass(frozen=True)
+class _UsesRepository:
+    settings: str
+
+    @property
+    def files(self) -> tuple[str, ...]:
+        return (self.settings,)
+
+
+@dataclass(frozen=True)
+class ListBackups(_UsesRepository, Call[BackupList]):
+    """List the backups of a repository.
+
+    :ivar prepare: whether to create it if it is missing, and to try a write
+    :ivar known: the address of a repository that has had backups, and is never created anew
+    """
+
+    name = "list-backups"
+    seconds = SLOW_SECONDS
+    empty = BackupList()
+    prepare: bool = False
+    known: str = ""
+
+
+@dataclass(frozen=True)
+class Dump:
+    """A command in a unit's container that prints a tar archive, which replaces its files in a folder.
+
+    :ivar folder: in the container; "" if ``command`` is POSTGRES
+    :ivar mounts: by the container's folders, the volume there and the subfolder of it
+    """
+
+    unit: str
+    command: str
+    folder: str = ""
+    mounts: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class SaveVolumes(_UsesRepository, Call[Backup]):
+    """Save this machine's part of a backup, and return that part.
+
+    :ivar token: of the operation
+    :ivar at_rest: names of the volumes to which no container may write meanwhile
+    :ivar since: when a first pass began while the services ran, by this machine's clock; 0 without one
+    """
+
+    name = "save-volumes"
+    seconds = COPY_SECONDS
+    empty = Backup(0)
+    application: str
+    token: str
+    method: str
+    volumes: tuple[Volume, ...]
+    dumps: tuple[Dump, ...] = ()
+    at_rest: tuple[str, ...] = ()
+    since: float = 0.0
+
+
+@dataclass(frozen=True)
+class CommitBackup(_UsesRepository, Call[str]):
+    """Store a backup's record, and remove what no restore to a time after ``keep_from`` needs; nothing for 0.
+
+    Returns why old backups could not be removed, or "".
+    """
+
+    name = "commit-backup"
+    seconds = COPY_SECONDS
+    empty = ""
+    token: str
+    backup: Backup
+    keep_from: float = 0.0
+
+
+@dataclass(frozen=True)
+class CheckRepository(_UsesRepository, Call[None]):
+    """Read all of a repository, and fail if any of it is damaged or missing."""
+
+    name = "check-repository"
+    seconds = COPY_SECONDS
+
+
+@dataclass(frozen=True)
+class StageVolumes(Call[None]):
+    """Put the data of a plan's volumes, which are all of this machine, beside their places. No volume changes."""
+
+    name = "stage-volumes"
+    seconds = COPY_SECONDS
+    plan: RestorePlan
+
+    @property
+    def files(self) -> tuple[str, ...]:
+        return (self.plan.settings,) if self.plan.settings else ()
+
+
+@dataclass(frozen=True)
+class InstallVolumes(Call[None]):
+    """Put staged data in their places, and set aside with this label what is there. It may be repeated.
+
+    :ivar dry_run: whether only to fail for what would keep it from that
+    """
+
+    name = "install-volumes"
+    seconds = COPY_SECONDS
+    plan: RestorePlan
+    token: str
+    label: str
+    dry_run: bool = False
+
+
+@dataclass(frozen=True)
+class DiscardStaged(Call[None]):
+    """End the staging of a plan's volumes, and remove what it has made."""
+
+    name = "discard-staged"
+    seconds = SLOW_SECONDS
+    plan: RestorePlan

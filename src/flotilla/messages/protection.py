@@ -1,0 +1,338 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Backups, restores and verifications, as etcd stores them and the API transfers them.
+
+A client asks for an :class:`Operation`, and the leader carries it out, whatever becomes of that client. All times are
+in seconds since the epoch. ``docs/backups.md`` describes what users see.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from .errors import CtlError
+from .volumes import BACKUP, STANDBY, Verification, Volume, covers, format_iso_time, time_text
+
+#: The kinds of operations beside BACKUP. CHECK reads a repository; MIGRATE repeats the migrations that data lack.
+RESTORE, CHECK, MIGRATE = "restore", "check", "migrate"
+#: The kind of the operation that verifies each kind of copy.
+VERIFY = {STANDBY: "verify-standby", BACKUP: "verify-backup"}
+#: How a backup gets its data: from a snapshot, while the services are stopped, or while they run.
+SNAPSHOT, STOP, LIVE = "snapshot", "stop", "live"
+#: What volumes are filled from, beside BACKUP, STANDBY and a new SNAPSHOT: other volumes, or a client's files.
+VOLUME, UPLOAD = "volume", "upload"
+#: How far a restore has come: its data lie beside the volumes; the records are those of the new data.
+STAGED, COMMITTED = "staged", "committed"
+
+
+@dataclass(frozen=True)
+class SavedVolume:
+    """A volume or folder in a backup.
+
+    :ivar id: as in its record; "" for that of a global service
+    :ivar size: bytes of its files on the disk, and of its dumps
+    :ivar snapshot: restic's id of the snapshot with its files
+    :ivar dumps: by a path in it ("" for its top), the id of the snapshot with the tar archive to unpack there
+    """
+
+    name: str
+    machine: str
+    id: str = ""
+    size: int = 0
+    snapshot: str = ""
+    dumps: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Backup:
+    """All data of an application at one time. It is stored last, so a backup that broke off is never listed.
+
+    :ivar method: SNAPSHOT, STOP or LIVE
+    :ivar release: the number of the one that was running
+    :ivar migrations: those that had run: the hash of each unit, by its name
+    :ivar number: gives the order of a repository's backups, whatever clocks have said
+    :ivar local_to: the id of the machine on whose own disk the repository is, or ""
+    :ivar id: restic's, of the snapshot that has this record
+    """
+
+    time: float
+    method: str = LIVE
+    volumes: tuple[SavedVolume, ...] = ()
+    release: int = 0
+    migrations: Mapping[str, str] = field(default_factory=dict)
+    number: int = 0
+    local_to: str = ""
+    id: str = ""
+
+    @property
+    def size(self) -> int:
+        return sum(one.size for one in self.volumes)
+
+    def has(self, volume: Volume) -> bool:
+        """Whether it has the data of this record, and not those of an earlier volume of its name."""
+        return any(
+            (one.id == volume.id if one.id and one.name == volume.name else one.machine == volume.machine)
+            for one in self.volumes
+            if covers(one.name, volume.name)
+        )
+
+    def describe(self) -> dict[str, Any]:
+        """Return it as programs get it; the module ``backup`` documents the keys."""
+        return {
+            "time": format_iso_time(self.time),
+            "method": self.method,
+            "release": self.release,
+            "size": self.size,
+            "volumes": sorted({one.name for one in self.volumes}),
+        }
+
+
+@dataclass(frozen=True)
+class BackupList:
+    """The backups of a repository, the oldest first, and its address without credentials.
+
+    :ivar local_to: the id of the machine that has read it, if it is on that one's own disk
+    :ivar unreadable: the ids of the snapshots that restic could not read; each may be a backup that is not listed
+    """
+
+    backups: tuple[Backup, ...] = ()
+    address: str = ""
+    local_to: str = ""
+    unreadable: tuple[str, ...] = ()
+
+    @property
+    def warning(self) -> str:
+        """Why backups may be missing from the list, or ""."""
+        return describe_unreadable(self.address, self.unreadable) if self.unreadable else ""
+
+
+def describe_unreadable(address: str, snapshots: Iterable[str]) -> str:
+    """Return a sentence about snapshots that restic cannot read, with what to do."""
+    return (
+        f"restic cannot read these snapshots in {address}: {', '.join(snapshots)}. If that lasts, repair their files in"
+        " its folder snapshots, or remove them"
+    )
+
+
+@dataclass(frozen=True)
+class RestoredVolume:
+    """A volume that gets the data of a copy.
+
+    :ivar volume: its record from then on
+    :ivar source: name and size in the copy, and for a backup where the files are
+    :ivar replaces: the id of the machine that has data of this name now, or ""
+    :ivar is_global: whether it is of a global service, and so gets no record
+    :ivar in_pool: whether it goes into the pool, for the snapshots of a standby
+    """
+
+    volume: Volume
+    source: SavedVolume
+    replaces: str = ""
+    is_global: bool = False
+    in_pool: bool = False
+
+
+@dataclass(frozen=True)
+class RestorePlan:
+    """Which volumes get their data from which copy: for a restore, for ``volume cp``, or for a clone.
+
+    :ivar origin: BACKUP, STANDBY, SNAPSHOT, VOLUME or UPLOAD
+    :ivar application: whose copy it is
+    :ivar time: of the copy; 0 if it is not known, or now
+    :ivar settings: for BACKUP, the name of the cluster's file with the repository and its password
+    :ivar snapshot: for STANDBY, its name, or "" for the newest
+    :ivar upload: for UPLOAD, the token under which the machine has the files
+    :ivar left: names of lost volumes that the copy lacks, and for which services go on waiting
+    :ivar lines: what it does and loses, a sentence each
+    """
+
+    origin: str = ""
+    application: str = ""
+    volumes: tuple[RestoredVolume, ...] = ()
+    time: float = 0.0
+    settings: str = ""
+    snapshot: str = ""
+    upload: str = ""
+    left: tuple[str, ...] = ()
+    lines: tuple[str, ...] = ()
+
+    @property
+    def machines(self) -> list[str]:
+        """The ids of those that get data."""
+        return sorted({one.volume.machine for one in self.volumes})
+
+    def select(self, machine: str) -> RestorePlan:
+        """Return the part that concerns the machine with this id."""
+        return replace(self, volumes=tuple(one for one in self.volumes if one.volume.machine == machine), lines=())
+
+    @property
+    def title(self) -> str:
+        """What people call the copy, such as "the backup of 2026-12-20 03:30:00 UTC"."""
+        if self.origin in (BACKUP, STANDBY):
+            return f"the {'backup' if self.origin == BACKUP else 'standby copy'} of {time_text(self.time)}"
+        titles = {SNAPSHOT: "a new snapshot", UPLOAD: "the files of this computer"}
+        return titles.get(self.origin) or ", ".join(one.source.name for one in self.volumes)
+
+
+@dataclass(frozen=True)
+class OperationRequest:
+    """The body of ``POST /operations``. All after ``dry_run`` is for RESTORE.
+
+    :ivar application: "" for a copy to a ``destination``, whose application the cluster knows
+    :ivar token: chosen by the client, so that a request that is sent twice is carried out once
+    :ivar origin: BACKUP, STANDBY, UPLOAD, or VOLUME with a ``source``; "" for the backup, or for the standby copy if
+        the data are lost and it is newer
+    :ivar source: a name from ``volume ls``
+    :ivar until: the time of the newest backup to take; 0 for any
+    :ivar volumes: the only ones to restore; empty for all
+    :ivar destination: the one volume that gets the source or the upload
+    :ivar machine: the id of the source's machine, or of the one for data whose own is away; "" for any
+    :ivar settings: as in :class:`RestorePlan`, for an application that is not deployed
+    """
+
+    application: str
+    kind: str
+    token: str
+    dry_run: bool = False
+    origin: str = ""
+    source: str = ""
+    until: float = 0.0
+    volumes: tuple[str, ...] = ()
+    destination: str = ""
+    machine: str = ""
+    settings: str = ""
+
+    def pin(self, plan: RestorePlan) -> OperationRequest:
+        """Return the request that carries out what a dry run has planned, although a newer copy has been made."""
+        return replace(
+            self, dry_run=False, origin=self.origin or plan.origin, until=0 if self.destination else plan.time
+        )
+
+
+@dataclass(frozen=True)
+class Operation:
+    """Work of the leader on an application's data. The next leader goes on from what this says.
+
+    :ivar progress: what it does now, for people
+    :ivar stopped: the units that it has stopped, or is about to, and has to start again
+    :ivar stage: "", STAGED or COMMITTED
+    :ivar result: what it has done, a sentence each
+    """
+
+    application: str
+    kind: str
+    token: str
+    begun: float
+    plan: RestorePlan = RestorePlan()
+    progress: str = ""
+    stopped: tuple[str, ...] = ()
+    stage: str = ""
+    ended: float = 0.0
+    error: str = ""
+    result: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class Protection:
+    """What the cluster knows of the copies of an application's data. It lasts as long as the volumes do.
+
+    :ivar application: "" for the volumes that have none
+    :ivar since: when the leader first saw that it asks for backups or verifications; 0 while it does not
+    :ivar repository: the address of the one that has ``backup``, the newest
+    :ivar backup_due: when the backup after that one is due; 0 if it asks for none
+    :ivar restored: when a backup was last restored
+    :ivar ended: the last operation of each kind
+    :ivar verified: by STANDBY and BACKUP
+    :ivar warning: what the last backup has found that needs attention
+    :ivar revision: of this record in etcd, in answers of the API
+    :ivar target: the address of the repository that its release names; "" for none
+    :ivar unreadable: why ``repository`` could not be read for the last backup
+    :ivar rewound: by the ids of the volumes that have gone back to an earlier backup than the newest, its time
+    """
+
+    application: str
+    since: float = 0.0
+    repository: str = ""
+    backup: Backup | None = None
+    backup_due: float = 0.0
+    restored: float = 0.0
+    operation: Operation | None = None
+    ended: Mapping[str, Operation] = field(default_factory=dict)
+    verified: Mapping[str, Verification] = field(default_factory=dict)
+    warning: str = ""
+    revision: int = 0
+    target: str = ""
+    unreadable: str = ""
+    rewound: Mapping[str, float] = field(default_factory=dict)
+
+    @property
+    def has_new_target(self) -> bool:
+        """Whether a restore would read another repository than that of the newest backup."""
+        return self.target not in ("", self.repository)
+
+    def find(self, token: str) -> Operation | None:
+        """Return the operation with this token, running or ended."""
+        return next((one for one in (self.operation, *self.ended.values()) if one and one.token == token), None)
+
+    def get_error(self, kind: str) -> str:
+        """Return why the last operation of a kind has failed, or ""."""
+        return self.ended[kind].error if kind in self.ended else ""
+
+    def get_repository_in_use(self, volumes: Iterable[Volume]) -> str:
+        """Return ``repository`` if it has to exist, as it has a backup of one of these volumes; else ""."""
+        return self.repository if self.backup and any(map(self.backup.has, volumes)) else ""
+
+    @property
+    def lock(self) -> str:
+        """Why no release and no move may begin now, or ""."""
+        if self.operation and (self.operation.stopped or self.operation.stage):
+            what = {BACKUP: "a backup", MIGRATE: "its migrations"}.get(self.operation.kind, "a restore")
+            return f"{self.application or 'it'} is stopped for {what}: try again when that has ended"
+        return ""
+
+
+def without_credentials(text: str) -> str:
+    """Return a text without the users and passwords in its URLs."""
+    return re.sub(r"(?<=://)\S*@", "", text)
+
+
+def make_request(application: str, kind: str) -> OperationRequest:
+    """Return a request with a new token."""
+    return OperationRequest(application, kind, os.urandom(8).hex())
+
+
+def carry_out(
+    request: OperationRequest,
+    begin: Callable[[OperationRequest], Operation],
+    read: Callable[[str, int], Protection],
+    tell: Callable[[str], None] = lambda _text: None,
+) -> Operation:
+    """Have the cluster carry out an operation, after any that runs. Raises CtlError.
+
+    :param begin: sends the request
+    :param read: returns an application's record once its revision is not the given one, or after some seconds
+    :param tell: gets each step
+    """
+
+    def follow(operation: Operation, is_own: bool) -> Operation:
+        revision, told = 0, ""
+        while not operation.ended:
+            if is_own and operation.progress not in ("", told):
+                tell(told := operation.progress)
+            record = read(operation.application, revision)
+            interrupted = replace(operation, ended=1, error="a restore or a failover has interrupted it: try again")
+            operation, revision = record.find(operation.token) or interrupted, record.revision
+        return operation
+
+    while (operation := begin(request)).token != request.token:
+        tell(f"Waiting for the end of the operation {operation.kind}, which began at {time_text(operation.begun)}")
+        follow(operation, is_own=False)
+    if (operation := follow(operation, is_own=True)).error:
+        raise CtlError("\n".join([*operation.result, operation.error]))
+    return operation
