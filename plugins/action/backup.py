@@ -14,7 +14,8 @@ from ..plugin_utils._application import ClusterAction, Deadline, Values, run_ope
 from ...src.flotilla.client.applications import Cluster
 from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.messages.protection import VERIFY, make_request
-from ...src.flotilla.messages.volumes import BACKUP, Verification, format_iso_time
+from ...src.flotilla.messages.verdict import format_iso_time
+from ...src.flotilla.messages.volumes import BACKUP, Verification
 
 
 class ActionModule(ClusterAction):

@@ -15,7 +15,8 @@ from ..plugin_utils._application import ClusterAction, Deadline, Values, run_ope
 from ...src.flotilla.client.applications import Cluster
 from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.messages.protection import RESTORE, VOLUME, RestorePlan, make_request
-from ...src.flotilla.messages.volumes import BACKUP, STANDBY, VolumeStatus, format_iso_time, list_lost
+from ...src.flotilla.messages.verdict import format_iso_time
+from ...src.flotilla.messages.volumes import BACKUP, STANDBY, VolumeStatus, list_lost
 
 
 def _parse_time(text: str) -> float:

@@ -26,7 +26,8 @@ from flotilla.fleetd.data.users import Users
 from flotilla.fleetd.data.volume_store import write_records
 from flotilla.messages.data_calls import FoundVolume, InstallVolumes, Inventory, ListData
 from flotilla.messages.protection import OperationRequest, Protection
-from flotilla.messages.volumes import Marker, Volume, time_text
+from flotilla.messages.verdict import time_text
+from flotilla.messages.volumes import Marker, Volume
 
 DB, MIGRATE, WEB = "shop-db@1.service", "shop-migrate.service", "shop-web@1.service"
 BACKUP = {"target": "sftp:b:/b", "password": "word", "times": "*-02-29"}

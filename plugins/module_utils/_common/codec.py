@@ -9,6 +9,7 @@ import dataclasses
 import functools
 import typing as t
 from collections.abc import Mapping, Sequence
+from enum import EnumType
 
 T = t.TypeVar("T")
 
@@ -119,7 +120,12 @@ def _decode(kind: t.Any, value: t.Any, shared: _SharedValues, path: str, is_exac
     if isinstance(value, list) and hasattr(kind, "_fields") and len(value) == len(kind._fields):  # a NamedTuple
         types = enumerate(annotations_of(kind).values())
         return kind(*(_decode(of_type, value[index], shared, path, is_exact) for index, of_type in types))
-    if type(value) is kind or (kind is float and type(value) is int):  # pylint: disable=unidiomatic-typecheck
+    if isinstance(kind, EnumType):
+        try:
+            return kind(value)
+        except ValueError:
+            raise ValueError(f"{path} has the unknown value {value!r}") from None
+    if kind is float and type(value) is int:  # pylint: disable=unidiomatic-typecheck
         return value
     raise ValueError(f"{path} has the wrong type, {type(value).__name__}")
 

@@ -23,7 +23,7 @@ from ..messages.machine_calls import ListOutdatedUnits
 from ..messages.machine_requests import Image, MachineReport, MachineRequest
 from ..messages.releases import DEPLOYING, Clone, ClusterState, ImagePin, ReleaseStatus
 from ..messages.service_names import name_replica, service_name, short_name
-from ..messages.volumes import time_text
+from ..messages.verdict import time_text
 from ..plan import network
 from ..plan.data import own_data, share_metadata
 from ..plan.partial import add_dependencies

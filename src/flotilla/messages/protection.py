@@ -17,7 +17,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from .errors import CtlError
-from .volumes import BACKUP, STANDBY, Verification, Volume, covers, format_iso_time, time_text
+from .verdict import format_iso_time, time_text
+from .volumes import BACKUP, STANDBY, Verification, Volume, covers
 
 #: The kinds of operations beside BACKUP. CHECK reads a repository; MIGRATE repeats the migrations that data lack.
 RESTORE, CHECK, MIGRATE = "restore", "check", "migrate"

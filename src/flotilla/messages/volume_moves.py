@@ -10,7 +10,8 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from .errors import CtlError
-from .volumes import BACKUP, RECORDED, STANDBY, MovePlan, StandbyStatus, VolumeStatus, advise_on_loss, format_iso_time
+from .verdict import format_iso_time
+from .volumes import BACKUP, RECORDED, STANDBY, MovePlan, StandbyStatus, VolumeStatus, advise_on_loss
 
 
 def matching(statuses: Sequence[VolumeStatus], name: str, machine: str, application: str = "") -> list[VolumeStatus]:

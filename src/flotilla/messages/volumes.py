@@ -17,6 +17,7 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from ..common.unit.records import CANNOT
+from .verdict import time_text
 
 #: What the engines allow for a volume, or an absolute path without control characters.
 VOLUME_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,254}|(/[^/\x00-\x1f]+)+")
@@ -259,16 +260,6 @@ class Verification:
     error: str = ""
     place: str = ""
     ids: tuple[str, ...] = ()
-
-
-def format_iso_time(seconds: float) -> str:
-    """Return a time since the epoch in ISO 8601, for programs; "" for 0."""
-    return time.strftime("%Y-%m-%dT%H:%M:%S+00:00", time.gmtime(seconds)) if seconds else ""
-
-
-def time_text(seconds: float) -> str:
-    """Return a time since the epoch for people."""
-    return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(seconds))
 
 
 @dataclass(frozen=True)

@@ -26,7 +26,8 @@ from ..messages.data_calls import POSTGRES, CheckRepository, CommitBackup, Dump,
 from ..messages.errors import CtlError
 from ..messages.machine_requests import COPY_SECONDS
 from ..messages.protection import SNAPSHOT, Backup, BackupList, SavedVolume, describe_unreadable
-from ..messages.volumes import covers, outermost, time_text
+from ..messages.verdict import time_text
+from ..messages.volumes import covers, outermost
 from . import pool, restic, volume_tasks
 from .dumps import Contents, copy_archive, escape_glob
 from .programs import output, run

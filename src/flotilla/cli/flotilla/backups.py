@@ -19,7 +19,8 @@ from ...deploy.errors import RefusedError
 from ...deploy.follow import PATIENCE, await_network
 from ...messages.errors import CtlError, UnreachableError, UsageError
 from ...messages.protection import RESTORE, VERIFY, VOLUME, OperationRequest, Protection, carry_out, make_request
-from ...messages.volumes import BACKUP, STANDBY, VolumeStatus, advise_on_loss, list_lost, size_text, time_text
+from ...messages.verdict import time_text
+from ...messages.volumes import BACKUP, STANDBY, VolumeStatus, advise_on_loss, list_lost, size_text
 from ...plan.render.files import build_backup_file
 from ..fleetctl.times import parse_time
 from .context import Context, confirm

@@ -19,6 +19,7 @@ from ...messages.errors import CtlError
 from ...messages.machine_calls import RunVolumeTasks
 from ...messages.machine_requests import MachineRequest, VolumeReport, VolumeTask
 from ...messages.service_names import name_in_cluster, name_replicas
+from ...messages.verdict import time_text
 from ...messages.volume_moves import choose, describe, follow, list_problems
 from ...messages.volumes import (
     BACKUP,
@@ -32,7 +33,6 @@ from ...messages.volumes import (
     VolumeStatus,
     is_folder,
     size_text,
-    time_text,
 )
 from ..fleetctl.table import to_json
 from .context import Context, confirm

@@ -13,7 +13,8 @@ from dataclasses import replace
 from ...messages.data_calls import CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
 from ...messages.machine_requests import MachineRequest
 from ...messages.protection import CHECK, LIVE, SNAPSHOT, STOP, Backup, Protection
-from ...messages.volumes import Volume, advise_on_loss, size_text, time_text
+from ...messages.verdict import time_text
+from ...messages.volumes import Volume, advise_on_loss, size_text
 from ...plan.backups import choose_method, has_snapshots, list_dumps
 from ..releases.observe import stored_units
 from .inventory import list_global_data

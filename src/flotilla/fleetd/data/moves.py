@@ -33,7 +33,8 @@ from ...messages.machine_requests import (
     VolumeReport,
     VolumeTask,
 )
-from ...messages.volumes import StoredSnapshot, Volume, covers, outermost, time_text
+from ...messages.verdict import time_text
+from ...messages.volumes import StoredSnapshot, Volume, covers, outermost
 from .migrations import list_undone
 from .users import Protected, Users
 from .volume_store import aborted, moved, write_records

@@ -22,16 +22,8 @@ from ...messages.protection import (
     RestorePlan,
     SavedVolume,
 )
-from ...messages.volumes import (
-    BACKUP,
-    STANDBY,
-    StoredSnapshot,
-    Volume,
-    covers,
-    format_aside_label,
-    is_folder,
-    time_text,
-)
+from ...messages.verdict import time_text
+from ...messages.volumes import BACKUP, STANDBY, StoredSnapshot, Volume, covers, format_aside_label, is_folder
 from ...store.model import LAUNCHED
 from ..leader.host import counted
 from ..leader.records import ClusterRecords

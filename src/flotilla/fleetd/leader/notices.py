@@ -22,7 +22,8 @@ from ...common.unit.records import KEPT, Unit
 from ...messages.protection import CHECK, COMMITTED, MIGRATE, RESTORE, VERIFY
 from ...messages.releases import ROLLED_BACK, ReleaseStatus
 from ...messages.service_names import name_replica, short_name
-from ...messages.volumes import BACKUP, UNCHECKED, StoredSnapshot, VolumeIndex, advise_on_loss, time_text
+from ...messages.verdict import time_text
+from ...messages.volumes import BACKUP, UNCHECKED, StoredSnapshot, VolumeIndex, advise_on_loss
 from ...store import model
 from ...store.model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
 from .records import ClusterRecords
@@ -333,7 +334,8 @@ def list_cut_runs(records: ClusterRecords) -> Iterator[Notice]:
             job = short_name(application, records.units[name].mark("Service"))
             text = (
                 f"job {job} of {application} was stopped on {records.host_name(machine)} at {moment}, before its run"
-                f" had finished: see 'flotilla -p {application} logs {job}', and repeat it with 'flotilla start' if need be"
+                f" had finished: see 'flotilla -p {application} logs {job}', and repeat it with 'flotilla start' if"
+                " need be"
             )
             yield Notice("job", f"{name} cut {moment}", text, public=True)
 
