@@ -26,9 +26,9 @@ from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.api.connections import TlsSite
 from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.cluster.remote_exec import Answer, Request, ask_machine, machine_request
-from flotilla.fleetd.data.operations import Operations
 from flotilla.fleetd.data.upkeep import VolumeUpkeep
 from flotilla.fleetd.host.systemd import ActiveState
+from flotilla.fleetd.protection.operations import Operations
 from flotilla.fleetd.releases import images, rollout
 from flotilla.fleetd.releases.observe import FailureDetector
 from flotilla.fleetd.releases.store import ReleaseStore

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from flotilla.fleetd.data.backup import compute_keep_from
+from flotilla.fleetd.protection.backup import compute_keep_from
 from flotilla.messages.errors import CtlError
 from flotilla.messages.protection import Backup, Protection, SavedVolume
 from flotilla.node import restic, storage

@@ -20,8 +20,8 @@ import pytest
 from support import debian
 from support.restic_repository import create_repository
 
-from flotilla.fleetd.data.restore_plan import choose_backup
 from flotilla.fleetd.data.users import RefusedError
+from flotilla.fleetd.protection.restore_plan import choose_backup
 from flotilla.messages.data_calls import CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
 from flotilla.messages.errors import CtlError
 from flotilla.messages.protection import LIVE, Backup, BackupList, OperationRequest, SavedVolume

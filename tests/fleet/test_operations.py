@@ -19,11 +19,11 @@ from support.wait import wait
 
 from flotilla.cli.flotilla.backups import parse_until
 from flotilla.common import protocol
-from flotilla.fleetd.data import operations, verify
 from flotilla.fleetd.data.inventory import list_changed, reconcile
-from flotilla.fleetd.data.operation_requests import Requests
 from flotilla.fleetd.data.users import Users
 from flotilla.fleetd.data.volume_store import write_records
+from flotilla.fleetd.protection import operations, verify
+from flotilla.fleetd.protection.requests import Requests
 from flotilla.messages.data_calls import FoundVolume, InstallVolumes, Inventory, ListData
 from flotilla.messages.protection import OperationRequest, Protection
 from flotilla.messages.verdict import time_text

@@ -29,7 +29,6 @@ from flotilla.common.unit.name import expand
 from flotilla.deploy.sources import Sources
 from flotilla.etcd import KV, WatchEvent
 from flotilla.fleetd.data.inventory import reconcile
-from flotilla.fleetd.data.restore_plan import Copy, find_copy, list_commit, plan_restore
 from flotilla.fleetd.data.standby import may_fail_over, needless, rank_standbys
 from flotilla.fleetd.data.standby_checks import apply_report
 from flotilla.fleetd.data.status import Statuses
@@ -37,6 +36,7 @@ from flotilla.fleetd.data.users import RefusedError, Users
 from flotilla.fleetd.data.volume_store import aborted, moved, moving
 from flotilla.fleetd.data.work import WorkError, describe_snapshot
 from flotilla.fleetd.leader.records import ClusterRecords
+from flotilla.fleetd.protection.restore_plan import Copy, find_copy, list_commit, plan_restore
 from flotilla.fleetd.releases.clones import list_copies
 from flotilla.messages.data_calls import FoundVolume, Inventory, StandbyReport
 from flotilla.messages.errors import CtlError

@@ -125,7 +125,7 @@ def _decode(kind: t.Any, value: t.Any, shared: _SharedValues, path: str, is_exac
             return kind(value)
         except ValueError:
             raise ValueError(f"{path} has the unknown value {value!r}") from None
-    if kind is float and type(value) is int:  # pylint: disable=unidiomatic-typecheck
+    if type(value) is kind or (kind is float and type(value) is int):  # pylint: disable=unidiomatic-typecheck
         return value
     raise ValueError(f"{path} has the wrong type, {type(value).__name__}")
 

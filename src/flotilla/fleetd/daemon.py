@@ -46,7 +46,6 @@ from .api.registry import Registry
 from .api.this_machine import ThisMachine
 from .cluster.cluster_guard import ClusterGuard, accept
 from .cluster.remote_exec import Executor
-from .data.operations import Operations
 from .data.upkeep import VolumeUpkeep
 from .exported_metrics import metrics_of
 from .host import supervisor_client
@@ -59,6 +58,7 @@ from .maintenance.health import HealthCheck, watch_replicas
 from .maintenance.os_updates import OsUpdates
 from .maintenance.reboot import Members, Rebooter
 from .maintenance.upgrade_turn import NoTurnError, give_turn, prepare
+from .protection.operations import Operations
 from .releases.images import ImageCopies
 from .releases.rollout import Rollouts
 from .releases.store import ReleaseStore

@@ -21,9 +21,9 @@ from ...messages.machine_requests import MachineRequest
 from ...messages.protection import RESTORE, UPLOAD, VERIFY, VOLUME, OperationRequest
 from ...messages.volumes import BACKUP, STANDBY, MoveRequest, Volume, VolumeList, VolumeStatus
 from ...plan.render.files import name_backup_file
-from ..data.operation_requests import Requests
 from ..data.users import RefusedError
 from ..data.work import WorkError
+from ..protection.requests import Requests
 from .access import explain_scope
 from .answers import ApiError
 from .applications import WAIT_SECONDS, read_number

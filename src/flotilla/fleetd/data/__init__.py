@@ -1,4 +1,4 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Volumes and their copies: the API plans and stores moves and operations, and the leader carries them out."""
+"""Volumes and their standby copies: their records as the API shows and changes them, and the leader's work on them."""

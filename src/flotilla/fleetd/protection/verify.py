@@ -26,16 +26,16 @@ from ...spec.deployment import Deployment
 from ...spec.protection import VerifySettings
 from ...spec.request import Deploy, Policy, ReleaseRequest
 from ...store.files import FileError
+from ..data.standby_checks import Readiness
+from ..data.status import judge_placement
+from ..data.users import Users
+from ..data.work import WorkError, read_current, run_together
 from ..releases.admission import Admission
 from ..releases.clones import list_copies, remove_data
 from ..releases.observe import find_exit
 from ..releases.store import ConflictError
 from .backup import check_repository
-from .operation_run import Run
-from .standby_checks import Readiness
-from .status import judge_placement
-from .users import Users
-from .work import WorkError, read_current, run_together
+from .run import Run
 
 AUTHOR = "the cluster"
 #: Seconds for which the clone's replicas have to keep running once all are up.

@@ -25,19 +25,19 @@ from ...messages.volumes import BACKUP, STANDBY
 from ...plan.backups import choose_method
 from ...runtime.tasks import cancel_and_wait
 from ...spec.deployment import Deployment
+from ..data.migrations import has_stopped_service, list_pending
+from ..data.users import Users
+from ..data.volume_store import Ask
+from ..data.work import Worker, WorkError, read_current
 from ..host import calendar
 from ..leader.loop import LeaderLoop
 from ..leader.records import ClusterRecords
 from ..releases.admission import Admission
 from ..releases.store import ReleaseStore
 from . import backup, restore, verify
-from .migrations import has_stopped_service, list_pending
-from .operation_requests import begin, may_interrupt, write_protection
-from .operation_run import InterruptedOperationError, Run
+from .requests import begin, may_interrupt, write_protection
 from .restore_plan import is_lost
-from .users import Users
-from .volume_store import Ask
-from .work import Worker, WorkError, read_current
+from .run import InterruptedOperationError, Run
 
 log = logging.getLogger(__name__)
 LOOK_SECONDS = 1.0  # least time between two looks at what is due

@@ -23,13 +23,13 @@ from ...messages.service_names import short_name
 from ...messages.volumes import advise_on_loss, format_aside_label
 from ...spec import order
 from ...store.model import Unit
-from .migrations import list_pending
-from .operation_requests import put_protection
-from .operation_run import Run, list_ended_copies, list_running
+from ..data.migrations import list_pending
+from ..data.users import RefusedError, Users
+from ..data.volume_store import VolumeStore, write_records
+from ..data.work import WorkError, generations, run_together
+from .requests import put_protection
 from .restore_plan import list_commit, note_restore
-from .users import RefusedError, Users
-from .volume_store import VolumeStore, write_records
-from .work import WorkError, generations, run_together
+from .run import Run, list_ended_copies, list_running
 
 #: Of the exchange, whose answer may only have been lost.
 TRIES = 3

@@ -25,10 +25,10 @@ from ...messages.protection import (
 from ...messages.verdict import time_text
 from ...messages.volumes import BACKUP, STANDBY, StoredSnapshot, Volume, covers, format_aside_label, is_folder
 from ...store.model import LAUNCHED
+from ..data.migrations import list_undone
+from ..data.users import RefusedError, Users
 from ..leader.host import counted
 from ..leader.records import ClusterRecords
-from .migrations import list_undone
-from .users import RefusedError, Users
 
 
 @dataclass(frozen=True)

@@ -16,14 +16,14 @@ from ...messages.protection import CHECK, LIVE, SNAPSHOT, STOP, Backup, Protecti
 from ...messages.verdict import time_text
 from ...messages.volumes import Volume, advise_on_loss, size_text
 from ...plan.backups import choose_method, has_snapshots, list_dumps
+from ..data.inventory import list_global_data
+from ..data.migrations import list_applied
+from ..data.users import Users
+from ..data.volume_store import VolumeStore
+from ..data.work import WorkError, run_together
 from ..releases.observe import stored_units
-from .inventory import list_global_data
-from .migrations import list_applied
-from .operation_requests import rank_readers
-from .operation_run import Run
-from .users import Users
-from .volume_store import VolumeStore
-from .work import WorkError, run_together
+from .requests import rank_readers
+from .run import Run
 
 
 def compute_keep_from(record: Protection, seconds: int, now: float) -> float:

@@ -22,12 +22,12 @@ from ...messages.service_names import name_replica
 from ...spec import order
 from ...spec.deployment import Deployment
 from ...store.model import INACTIVE, LAUNCHED, LOADED, JobState, Unit, encode_unit
+from ..data.migrations import has_stopped_service, list_pending
+from ..data.work import Worker, WorkError, read_current
 from ..leader.exits import find_end
 from ..leader.records import ClusterRecords
 from ..releases.observe import observe, with_names
-from .migrations import has_stopped_service, list_pending
-from .operation_requests import write_protection
-from .work import Worker, WorkError, read_current
+from .requests import write_protection
 
 #: Seconds that services may take to stop, beside their own grace.
 STOP_SECONDS = 120.0

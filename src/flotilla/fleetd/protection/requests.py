@@ -30,11 +30,11 @@ from ...messages.volumes import BACKUP, STANDBY
 from ...spec.deployment import Deployment
 from ...store.keys import Keys
 from ...store.model import encode_record
+from ..data.users import RefusedError
+from ..data.volume_store import Ask, VolumeStore
+from ..data.work import read_current
 from ..leader.records import ClusterRecords
 from . import restore_plan
-from .users import RefusedError
-from .volume_store import Ask, VolumeStore
-from .work import read_current
 
 #: How many machines try to read a repository before that counts as impossible.
 READERS = 2
