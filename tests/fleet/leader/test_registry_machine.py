@@ -271,8 +271,8 @@ class Cluster(RuleBasedStateMachine):
                 if machine.on and not machine.client.down:
                     self.server.keep_alive(machine.lease)
             for leader in self.leaders:
-                if leader.leading and leader.leader._lease is not None and not leader.client.down:
-                    self.server.keep_alive(leader.leader._lease.id)
+                if leader.leading and leader.engine._lease is not None and not leader.client.down:
+                    self.server.keep_alive(leader.engine._lease.id)
             self.server.tick(1)
 
     def leases_of_the_deaf_expire(self) -> None:
@@ -332,12 +332,12 @@ class Cluster(RuleBasedStateMachine):
     def engine_campaigns(self, number: int) -> None:
         leader = self.leaders[number]
         holder = self.server.keys.get(KEYS.leader)
-        free = holder is None or leader.leader._is_ours(holder)
+        free = holder is None or leader.engine._is_ours(holder)
         if leader.client.down or leader.leading or not free:
             return
         try:
-            if self.run(leader.leader._campaign()):
-                leader.at = self.run(leader.leader._begin())
+            if self.run(leader.engine._campaign()):
+                leader.at = self.run(leader.engine._begin())
                 leader.leading = True
         except e.EtcdError:
             pass
@@ -351,7 +351,7 @@ class Cluster(RuleBasedStateMachine):
             for event in self.server.events(KEYS.prefix, leader.at + 1):
                 if event.revision > leader.at + most:
                     break
-                leader.leader._enter(event)
+                leader.engine._enter(event)
             leader.at = min(self.server.revision, leader.at + most)
         except LeaseLost, e.Compacted:
             leader.leading = False
@@ -362,11 +362,11 @@ class Cluster(RuleBasedStateMachine):
         if not leader.leading:
             return
         leader.client.lose = int(lose)
-        mine = leader.leader._epoch
+        mine = leader.engine._epoch
         before = self.server.revision
         holder = self.server.keys.get(KEYS.leader)
         try:
-            self.run(self._decide(leader.leader))
+            self.run(self._decide(leader.engine))
         except e.EtcdError:
             leader.leading = False  # as Engine.run has it
         finally:
@@ -386,7 +386,7 @@ class Cluster(RuleBasedStateMachine):
 
     def leadership_expires_unheard(self, number: int) -> None:
         """The engine does not know yet: from here on it is a zombie."""
-        lease = self.leaders[number].leader._lease
+        lease = self.leaders[number].engine._lease
         if lease is not None and lease.id in self.server.leases:
             self.server.revoke(lease.id)
 
