@@ -19,6 +19,7 @@ class Project:
 
     def __init__(self, lab: Lab, folder: Path, name: str = "shop") -> None:
         self.lab, self.folder, self.name = lab, folder, name
+        self.program = PROGRAMS / "flotilla"
         folder.mkdir(exist_ok=True)
 
     def write(self, files: Mapping[str, str | bytes]) -> None:
@@ -29,7 +30,7 @@ class Project:
     def start(self, *words: str, **pipes: Any) -> subprocess.Popen[Any]:
         """Start the command, with the arguments of ``Popen``."""
         cluster = {"PATH": docker_compose.path(), "FLEETCTL_CLUSTER": str(self.lab.folder / "pki/fleetctl.conf")}
-        command = [str(PROGRAMS / "flotilla"), "-p", self.name, *words]
+        command = [str(self.program), "-p", self.name, *words]
         return subprocess.Popen(command, cwd=self.folder, env={**os.environ, **cluster}, **pipes)
 
     def flotilla(self, *words: str, fails: bool | None = False) -> str:

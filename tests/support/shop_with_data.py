@@ -43,11 +43,16 @@ DESCRIBED = """stat -c '%u %g %a' .; stat -c '%n %u %g %a %h %N' odd/*; md5sum o
 python3 -c 'import os; print(os.getxattr("odd/a", "user.note"))'"""
 
 
+def install_ledger(lab: Lab) -> None:
+    """Give all hosts what LEDGER needs."""
+    peers.prepare(lab)
+    lab.on_all("cat >/usr/local/lib/ledger.py", stdin=(HERE / "ledger.py").read_text())
+
+
 def make_hosts(folder: Path) -> Iterator[Lab]:
     """Yield hosts that can run LEDGER."""
     with restore(folder, set_up_with_podman_on_the_third) as made:
-        peers.prepare(made)
-        made.on_all("cat >/usr/local/lib/ledger.py", stdin=(HERE / "ledger.py").read_text())
+        install_ledger(made)
         yield made
 
 
