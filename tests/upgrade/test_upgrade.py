@@ -4,6 +4,7 @@
 """From earlier versions to this commit, on machines with docker and podman, under applications with data."""
 
 import json
+import re
 import shutil
 import sys
 
@@ -28,7 +29,7 @@ CONTAINERS = """docker ps --quiet --filter=name=^shop- --filter=name=^notes- | s
 xargs docker inspect --format '{{.Name}} {{.State.Pid}} {{.State.StartedAt}}'"""
 DAEMONS = "systemctl show --property=InvocationID --value fleet flotilla-supervisor"
 WEB = script(
-    "echo $$WORD >/www/index.html; exec httpd -f -p 80 -h /www",
+    "echo $WORD >/www/index.html; exec httpd -f -p 80 -h /www",
     environment={"WORD": "$WORD"},
     healthcheck={"test": ["CMD", "true"], "interval": "2s"},
     ports=["8080:80"],
@@ -116,9 +117,7 @@ def test_site_yml_restarts_no_container_and_all_that_was_stored_opens(tmp_path, 
         shop.program = notes.program = old_program
         backups = make_history(shop, notes, server.settings)
         listed = [list_backups(shop), list_backups(notes)]
-        (key,) = (
-            word for word in shop.flotilla("access", "add", "ci", "--role=view").split() if "flotilla.ci." in word
-        )
+        (key,) = re.findall(r"flotilla\.ci\.\S+", shop.flotilla("access", "add", "ci", "--role=view"))
         standby = wait("a standby", 90, lambda: find_standby(shop))
         containers, daemons = lab.on_all(CONTAINERS), lab.on_all(DAEMONS)
 
