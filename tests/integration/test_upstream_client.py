@@ -17,11 +17,11 @@ from support.wait import wait_async
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "fleet"))
 
 from fakes import FakeSystemd
+from test_connection import Pki
+from test_connection import https as https
+from test_connection import pki as pki
 from test_ctl_cluster import Fleet
 from test_ctl_cluster import fleet as fleet
-from test_wire import Pki
-from test_wire import https as https
-from test_wire import pki as pki
 
 pytestmark = [pytest.mark.etcd, pytest.mark.slow]
 

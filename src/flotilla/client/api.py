@@ -9,15 +9,17 @@ import contextlib
 import json
 import os
 import socket
+import ssl
 import sys
 from collections.abc import Iterator, Sequence
+from http.client import HTTPException, HTTPResponse
 from typing import Any, NamedTuple
 from urllib.parse import urlencode, urlsplit
 
 from ..common import protocol
 from ..common.unit.api import NOT_THERE, PREFIX, FleetApi, error_message, path_part
 from ..messages.errors import CtlError, ForbiddenError, UnreachableError
-from .wire import Connection, Response, WireError
+from .connection import Connection, read_body, read_lines
 
 Json = dict[str, Any]
 
@@ -96,8 +98,6 @@ class Endpoint:
         return raw
 
     def _encrypted(self, raw: socket.socket) -> socket.socket:
-        import ssl  # only here: it takes long to load
-
         try:
             for flag, name in self.files.items():
                 if name and not os.path.isfile(name):
@@ -135,12 +135,12 @@ class Endpoint:
             text = f"fleetd at {where} did not answer within {timeout or 0:g} s (--request-timeout)"
         elif isinstance(exc, socket.gaierror):
             text = f"cannot find the host {self.host} of --endpoint {where}: {exc.strerror}"
-        elif type(exc).__name__ == "SSLCertVerificationError":
+        elif isinstance(exc, ssl.SSLCertVerificationError):
             reason = getattr(exc, "verify_message", "") or exc
             of_key = "the access key is of another cluster, or older than its CA: ask an administrator for a new one"
             hint = of_key if self.authority else "check --ca-file"
             text = f"the certificate of {where} is not trusted ({reason}): {hint}"
-        elif isinstance(exc, WireError):
+        elif isinstance(exc, HTTPException):
             text = f"what answers at {where} is not fleetd: {exc}"
         else:
             text = f"cannot talk to fleetd at {where}: {str(exc) or type(exc).__name__}"
@@ -154,15 +154,15 @@ class Endpoint:
 class Stream:
     """Lines that the server sends as things happen. One thread reads, another one may stop it."""
 
-    def __init__(self, connection: Connection, response: Response) -> None:
+    def __init__(self, connection: Connection, response: HTTPResponse) -> None:
         self._connection = connection
         self._response = response
 
     def lines(self) -> Iterator[bytes]:
         """Until the stream is stopped, lost or silent for too long."""
         # callers treat the end of the stream as a lost connection
-        with contextlib.suppress(OSError, WireError):
-            yield from self._response.lines()
+        with contextlib.suppress(OSError, HTTPException):
+            yield from read_lines(self._response)
 
     def stop(self) -> None:
         self._connection.interrupt()
@@ -222,19 +222,19 @@ class Client(FleetApi):
 
     def _ask(
         self, what: str, unit: str, machine: str, timeout: float | None, fields: dict[str, str]
-    ) -> tuple[Connection, Response]:
+    ) -> tuple[Connection, HTTPResponse]:
         method = "POST" if what == "restart" else "GET"
         query = urlencode({"machineID": machine, **fields}, errors="surrogateescape")
         path = f"{PREFIX}/units/{path_part(unit)}/{what}?{query}"
         return self.open(method, path, timeout)
 
-    def open(self, method: str, path: str, timeout: float | None) -> tuple[Connection, Response]:
+    def open(self, method: str, path: str, timeout: float | None) -> tuple[Connection, HTTPResponse]:
         """A request on a connection of its own, and the answer whose body is still to be read."""
         self._debug_line(f"{method} {self.endpoint.url} {path}")
         connection = self.endpoint.connection(timeout)
         try:
-            return connection, connection.request(method, path, None, {})
-        except (OSError, WireError) as exc:
+            return connection, connection.ask(method, path)
+        except (OSError, HTTPException) as exc:
             connection.close()
             raise self.endpoint.explain(exc, timeout) from None
 
@@ -253,11 +253,11 @@ class Client(FleetApi):
         kind = {503: UnreachableError, 401: ForbiddenError, 403: ForbiddenError}.get(status, CtlError)
         return kind(error_message(body) or f"fleetd answered {status} without a reason; its log may say why")
 
-    def _whole(self, connection: Connection, response: Response, timeout: float | None) -> bytes:
+    def _whole(self, connection: Connection, response: HTTPResponse, timeout: float | None) -> bytes:
         """The body of an answer, with which its connection ends."""
         try:
-            return response.read()
-        except (OSError, WireError) as exc:
+            return read_body(response)
+        except (OSError, HTTPException) as exc:
             raise self.endpoint.explain(exc, timeout) from None
         finally:
             connection.close()
@@ -333,7 +333,7 @@ class Client(FleetApi):
         self._connection.set_timeout(seconds)
         try:
             return self.exchange(method, path, body)
-        except (OSError, WireError) as exc:
+        except (OSError, HTTPException) as exc:
             self.close()
             raise self.endpoint.explain(exc, seconds) from None
         finally:
@@ -343,28 +343,26 @@ class Client(FleetApi):
         self._debug_line(f"{method} {self.endpoint.url} {PREFIX}{path}")
         response, text = self._send(method, path, None if body is None else json.dumps(body).encode())
         told = response.headers
-        server = protocol.read_server(told.get(protocol.HEADER.lower(), ""), told.get("server", ""))
+        server = protocol.read_server(told.get(protocol.HEADER, ""), told.get("server", ""))
         return response.status, self._answer(200, text, missing=False)[1], server
 
     def _error(self, text: str) -> CtlError:
         return CtlError(text)
 
-    def _send(self, method: str, path: str, raw: bytes | None) -> tuple[Response, bytes]:
+    def _send(self, method: str, path: str, raw: bytes | None) -> tuple[HTTPResponse, bytes]:
         headers = {"Accept": "application/json", protocol.HEADER: protocol.OURS.text}
         if raw is not None:
             headers["Content-Type"] = "application/json"
-        reused = self._connection.is_open
+        reused = self._connection.sock is not None
         try:
-            response = self._connection.request(method, PREFIX + path, raw, headers)
-            text = response.read()
-        except (ConnectionError, WireError):
+            response = self._connection.ask(method, PREFIX + path, raw, headers)
+            text = read_body(response)
+        except (ConnectionError, HTTPException):
             self._connection.close()
             if not reused:
                 raise
             # The server closed a connection that lay idle: every request here may be sent twice.
             return self._send(method, path, raw)
-        if not response.keeps:
-            self._connection.close()
         return response, text
 
     def _debug_line(self, text: str) -> None:
@@ -376,7 +374,7 @@ class Client(FleetApi):
         self._debug_line(f"{method} {self.endpoint.url} {PREFIX}{path}")
         try:
             response, text = self._send(method, path, raw)
-        except (OSError, WireError) as exc:
+        except (OSError, HTTPException) as exc:
             self.close()
             raise self.endpoint.explain(exc, self.timeout) from None
         self._debug_line(f"{response.status} {len(text)} bytes")

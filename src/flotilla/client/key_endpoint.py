@@ -10,12 +10,13 @@ import queue
 import socket
 import threading
 from contextlib import suppress
+from http.client import HTTPException
 
 from ..common.unit.api import PREFIX, error_message
 from ..messages.access_keys import AccessKey
 from ..messages.errors import CtlError, ForbiddenError, UnreachableError, UsageError
 from .api import Endpoint
-from .wire import Connection, WireError
+from .connection import Connection, read_body
 
 #: Seconds after which the next machine is tried beside one that has not answered yet, and that each one gets.
 STAGGER_SECONDS, TRY_SECONDS = 0.3, 10.0
@@ -37,14 +38,13 @@ def try_machine(endpoint: Endpoint) -> socket.socket:
     try:
         opened = endpoint.open_socket(TRY_SECONDS)
         connection = Connection(lambda: opened, endpoint.host, endpoint.headers)
-        response = connection.request("GET", f"{PREFIX}/version", None, {})
-        body = response.read()
+        response = connection.ask("GET", f"{PREFIX}/version")
+        body = read_body(response)
         if response.status == 200:
-            connection.detach()
             return opened
         connection.close()
         message = error_message(json.loads(body))
-    except (OSError, WireError, ValueError) as error:
+    except (OSError, HTTPException, ValueError) as error:
         if opened:
             opened.close()
         raise endpoint.explain(error, TRY_SECONDS) from None

@@ -9,6 +9,7 @@ import os
 import select
 import signal
 import socket
+import ssl
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
 from types import MappingProxyType
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
 Write = Callable[[bytes], None]
 #: By the number of a signal, what gives the kind and the content of the message that is sent for it.
 Signals = Mapping[int, Callable[[], tuple[int, bytes]]]
+WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
 
 def write_to(descriptor: int) -> Write:
@@ -77,19 +79,10 @@ class _WebSocket:
 
         self.unsent += self._state.send(BytesMessage(bytes([kind]) + content))
 
-    @contextmanager
-    def _unless_blocked(self) -> Iterator[None]:
-        try:
-            yield
-        except OSError as error:
-            # by name, as the module ssl takes long to load
-            if not isinstance(error, BlockingIOError) and not type(error).__name__.startswith("SSLWant"):
-                raise
-
     def flush(self) -> None:
         """Write as much as the socket takes."""
         try:
-            with self._unless_blocked():
+            with suppress(*WOULD_BLOCK):
                 self.unsent = self.unsent[self.socket.send(self.unsent) :]
         except OSError:  # what is still to be read says why
             self.unsent = b""
@@ -99,7 +92,7 @@ class _WebSocket:
         from wsproto.utilities import RemoteProtocolError
 
         data = None
-        with self._unless_blocked():
+        with suppress(*WOULD_BLOCK):
             data = self.socket.recv(calls.CHUNK)  # more than a record of TLS has, so that none stays half read
         if data == b"":
             raise ConnectionResetError("the connection was closed")

@@ -23,10 +23,11 @@ import sys
 import time
 from collections.abc import Iterator, Mapping
 from functools import partial
+from http.client import HTTPException
 from pathlib import Path
 
+from ..client.connection import Connection, read_pieces
 from ..client.session import Session, tell
-from ..client.wire import Connection, WireError
 from ..common.limits import Certificate
 from ..common.network import certificate_file
 from ..messages.errors import CtlError, UsageError
@@ -109,8 +110,8 @@ def _answer(address: str, host: str, path: str) -> str | None:
     connection = Connection(partial(socket.create_connection, (address, 80), 5), host)
     try:
         # whoever has that address may answer without end
-        return next(connection.request("GET", path, None, {}).pieces(), b"").decode("utf-8", "replace")
-    except (OSError, WireError):
+        return next(read_pieces(connection.ask("GET", path)), b"").decode("utf-8", "replace")
+    except (OSError, HTTPException):
         return None
     finally:
         connection.close()

@@ -17,13 +17,14 @@ import queue
 import signal
 import threading
 import time
+from http.client import HTTPException
 from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
 from ..client.api import Stream, unix_socket
+from ..client.connection import Connection, read_body, read_lines
 from ..client.session import Session, mangle, tell
-from ..client.wire import Connection, WireError
 from ..common.network import ALL_ADDRESSES
 from ..common.unit.events import taken
 from ..common.unit.records import UNHEALTHY
@@ -95,18 +96,18 @@ class Engine:
 
     def inspect(self, name: str) -> Json | None:
         with contextlib.closing(self._connection(10)) as connection:
-            response = connection.request("GET", f"/containers/{quote(name, safe='')}/json", None, {})
-            text = response.read()
+            response = connection.ask("GET", f"/containers/{quote(name, safe='')}/json")
+            text = read_body(response)
         if response.status == 404:
             return None
         if response.status != 200:
-            raise WireError(f"it answered {response.status}")
+            raise HTTPException(f"it answered {response.status}")
         try:
             container = json.loads(text)
         except ValueError:
-            raise WireError("it answered with something that is not JSON") from None
+            raise HTTPException("it answered with something that is not JSON") from None
         if not isinstance(container, dict):
-            raise WireError("it answered with something that is not a container")
+            raise HTTPException("it answered with something that is not a container")
         return container
 
     def _current(self) -> Json | None:
@@ -119,12 +120,12 @@ class Engine:
         """Call ``look`` with the container now and after each event of it, until the engine goes away."""
         filters = {"type": ["container"], "container": [self._container], "event": list(EVENTS)}
         with contextlib.closing(self._connection(None)) as connection:
-            response = connection.request("GET", f"/events?{urlencode({'filters': json.dumps(filters)})}", None, {})
+            response = connection.ask("GET", f"/events?{urlencode({'filters': json.dumps(filters)})}")
             if response.status != 200:
-                raise WireError(f"it answered {response.status}")
+                raise HTTPException(f"it answered {response.status}")
             # What happened before the stream flowed is seen by this look.
             look(self._current())
-            for line in response.lines():
+            for line in read_lines(response):
                 if line.strip():
                     look(self._current())
 
@@ -226,7 +227,7 @@ class Sidekick:
         while True:
             try:
                 self._engine.follow(lambda container: self._events.put(("container", container)))
-            except (OSError, WireError) as exc:
+            except (OSError, HTTPException) as exc:
                 self._say(f"cannot ask the container engine: {exc}")
             time.sleep(ENGINE_RETRY)
 

@@ -19,10 +19,11 @@ import os
 import subprocess
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from http.client import HTTPException, HTTPResponse
 from typing import Any, NamedTuple
 
 from ..client.api import Endpoint
-from ..client.wire import Connection, WireError
+from ..client.connection import Connection, read_body, read_lines
 from ..common.layout import UNIT_FILES
 from ..messages.errors import CtlError, UsageError
 
@@ -134,39 +135,39 @@ class Keys:
 
     def _connect(self) -> Connection:
         """To the first member that answers and lets this machine in."""
-        last: Exception = WireError("etcd_servers is empty")
+        last: Exception = CtlError("etcd_servers is empty")
         for endpoint in self._endpoints:
             connection = endpoint.connection(TIMEOUT)
             try:
                 self._headers = self._authorized(connection)
                 return connection
-            except (OSError, WireError, CtlError, ValueError) as exc:
+            except (OSError, HTTPException, CtlError, ValueError) as exc:
                 last = endpoint.explain(exc, TIMEOUT) if isinstance(exc, OSError) else exc
                 connection.close()
         raise CtlError(f"no member of etcd answers: {last}")
 
     def _authorized(self, connection: Connection) -> dict[str, str]:
         name, password = self._login
-        response = connection.request(
-            "POST", "/v3/auth/authenticate", json.dumps({"name": name, "password": password}).encode(), {}
+        response = connection.ask(
+            "POST", "/v3/auth/authenticate", json.dumps({"name": name, "password": password}).encode()
         )
-        answer = json.loads(response.read())
+        answer = json.loads(read_body(response))
         if "token" in answer:
             return {"Authorization": answer["token"]}
         if "not enabled" in str(answer) or not name:
             return {}
         raise CtlError(f"etcd refuses user {name}: {answer.get('message') or answer.get('error')}")
 
-    def _post(self, path: str, body: Json) -> Any:
+    def _post(self, path: str, body: Json) -> HTTPResponse:
         if self._connection is None:
             self._connection = self._connect()
-        return self._connection.request("POST", f"/v3/{path}", json.dumps(body).encode(), self._headers)
+        return self._connection.ask("POST", f"/v3/{path}", json.dumps(body).encode(), self._headers)
 
     def call(self, path: str, body: Json) -> Json:
         try:
             response = self._post(path, body)
-            answer: Json = json.loads(response.read())
-        except (OSError, WireError, ValueError) as exc:
+            answer: Json = json.loads(read_body(response))
+        except (OSError, HTTPException, ValueError) as exc:
             raise CtlError(f"etcd did not answer: {exc}") from None
         if response.status != 200:
             raise CtlError(f"etcd refuses: {answer.get('message') or answer.get('error') or response.status}")
@@ -201,7 +202,7 @@ class Keys:
         response = self._post("watch", {"create_request": request})
         assert self._connection is not None
         self._connection.set_timeout(None)
-        for line in response.lines():
+        for line in read_lines(response):
             for event in json.loads(line).get("result", {}).get("events", ()):
                 kv = event["kv"]
                 changed = _text(kv, "key").removeprefix(PREFIX)
@@ -383,7 +384,7 @@ def main() -> int:
         call = read_call(argv)
         with contextlib.closing(_open()) as keys:
             COMMANDS[call.command](keys, call)
-    except (UsageError, CtlError, Refused, WireError, OSError) as exc:
+    except (UsageError, CtlError, Refused, HTTPException, OSError) as exc:
         sys.stderr.write(f"Error:  {exc}\n")
         return 1 if isinstance(exc, UsageError) else 4 if isinstance(exc, Refused) else 2
     except KeyboardInterrupt:

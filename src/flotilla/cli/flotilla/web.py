@@ -21,14 +21,15 @@ import sys
 import tempfile
 import threading
 import webbrowser
+from http.client import HTTPException, HTTPResponse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import parse_qs, parse_qsl, urlsplit
 
 from ...client.api import ASK_TIMEOUT, STREAM_TIMEOUT
+from ...client.connection import Connection, read_body, read_pieces
 from ...client.session import Session, err, tell
-from ...client.wire import Connection, Response, WireError
 from ...common.unit.api import PREFIX, error_message
 from ...common.unit.name import APPLICATION_NAME
 from ...messages.errors import CtlError
@@ -92,7 +93,7 @@ class Upstream:
         self._session = session
         self._lock = threading.Lock()
 
-    def request(self, method: str, path: str, timeout: float | None) -> tuple[Connection, Response]:
+    def request(self, method: str, path: str, timeout: float | None) -> tuple[Connection, HTTPResponse]:
         """An answer whose body is still to be read; raises :class:`CtlError` when there is none."""
         with self._lock:
             self._session.mend()
@@ -127,7 +128,7 @@ class Upstream:
                 text = ""
                 # an answer that is no JSON gets the general message below
                 with contextlib.suppress(ValueError):
-                    text = error_message(json.loads(response.read()))
+                    text = error_message(json.loads(read_body(response)))
                 raise CtlError(text or "this API does not serve the page: give that of a cluster that site.yml made")
 
 
@@ -201,14 +202,14 @@ class Handler(BaseHTTPRequestHandler):
         timeout = STREAM_TIMEOUT if "/records" in self.path else ASK_TIMEOUT if self.command == "GET" else None
         connection, response = self.server.upstream.request(self.command, self.path, timeout)
         # the browser sees the answer break off, and connects again
-        with contextlib.closing(connection), contextlib.suppress(WireError):
-            told = {name: response.headers.get(name.lower(), "") for name in ("Content-Type", "X-Exit-Status")}
+        with contextlib.closing(connection), contextlib.suppress(HTTPException):
+            told = {name: response.headers.get(name, "") for name in ("Content-Type", "X-Exit-Status")}
             self._head(response.status, told)
             if "follow" in query:
                 connection.set_timeout(None)
             self.connection.settimeout(None)
             threading.Thread(target=self._watch_browser, args=(connection,), daemon=True).start()
-            for piece in response.pieces():
+            for piece in read_pieces(response):
                 self.wfile.write(piece)
 
     def _watch_browser(self, connection: Connection) -> None:

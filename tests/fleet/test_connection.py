@@ -4,7 +4,6 @@
 """fleetctl's HTTP: whatever comes back is an answer or an error told in words."""
 
 import contextlib
-import io
 import os
 import socket
 import ssl
@@ -13,6 +12,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
+from http.client import HTTPException, parse_headers
 from pathlib import Path
 
 import pytest
@@ -23,70 +23,65 @@ from hypothesis import strategies as st
 from memory_store import MemoryStore
 
 from flotilla.cli.fleetctl.main import main
-from flotilla.client.wire import Connection, Response, WireError
+from flotilla.client.connection import Connection, read_body, read_lines
 from flotilla.fleetd.api.connections import Connections
 
 FLEET = Path(__file__).resolve().parents[2] / "src"
 
 
-def answer(raw: bytes) -> Response:
-    return Response(io.BytesIO(raw))
-
-
-@pytest.mark.parametrize(
-    ("raw", "status", "body", "keeps"),
-    [
-        (b"HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nabcdef", 200, b"abc", True),
-        (b"HTTP/1.1 204 No Content\r\n\r\nabc", 204, b"", True),
-        (b"HTTP/1.1 200 \r\n\r\nabc", 200, b"abc", False),
-        (b"HTTP/1.0 200\nConnection: Close\nContent-Length: 0\n\n", 200, b"", False),
-        (b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 201 Created\r\nContent-Length: 0\r\n\r\n", 201, b"", True),
-        (
-            b"HTTP/1.1 200 OK\r\nTransfer-Encoding: Chunked\r\n\r\n3;x=y\r\nabc\r\nA\r\n0123456789\r\n0\r\nT: 1\r\n\n",
-            200,
-            b"abc0123456789",
-            True,
-        ),
-    ],
-)
-def test_answers(raw: bytes, status: int, body: bytes, keeps: bool) -> None:
-    found = answer(raw)
-    assert (found.status, found.read(), found.keeps) == (status, body, keeps)
+def fetch(raw: bytes) -> bytes:
+    """Return the body that a connection reads from a server which sends these bytes and no more."""
+    ours, theirs = socket.socketpair()
+    with theirs, contextlib.closing(Connection(lambda: ours, "x")) as connection:
+        theirs.sendall(raw)
+        theirs.shutdown(socket.SHUT_WR)
+        return read_body(connection.ask("GET", "/"))
 
 
 @pytest.mark.parametrize(
     ("raw", "message"),
     [
-        (b"HTTP/1.1 20", "the answer broke off"),
         (b"HTTP/1.1 200 OK\r\n", "the answer broke off"),
-        (b"SSH-2.0-OpenSSH\r\n", "it begins with b'SSH-2.0-OpenSSH'"),
-        (b"HTTP/1.1 2000 OK\r\n\r\n", "it begins with b'HTTP/1.1 2000 OK'"),
-        (b"HTTP/1.1 200 OK\r\nnonsense\r\n\r\n", "its headers make no sense"),
-        (
-            b"HTTP/1.1 200 OK\r\n" + b"".join(b"N%d: v\r\n" % n for n in range(101)),
-            "headers",
-        ),
-        (b"HTTP/1.1 200 " + b"x" * 70000, "the line is too long"),
-        (b"HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\n", "its Content-Length is '-1'"),
+        (b"SSH-2.0-OpenSSH\r\n", "it begins with 'SSH-2.0-OpenSSH'"),
+        (b"HTTP/1.1 200 OK\r\n" + b"N: v\r\n" * 101, "more than 100 headers"),
+        (b"HTTP/1.1 200 " + b"x" * 70000, "more than 65536 bytes"),
         (b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nabc", "the answer broke off"),
-        (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n", "the size of a chunk is b'zz'"),
-        (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n-1\r\n", "the size of a chunk is b'-1'"),
-        (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nabc\r\n", "a chunk is longer than it says"),
-        (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nabc", "the answer broke off"),
+        (b"HTTP/1.1 200 OK\r\nContent-Length: 999999999999999\r\n\r\nabc", "the answer broke off"),
+        (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n", "the answer broke off"),
+        (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nffffffffffff\r\nabc", "the answer broke off"),
     ],
+    ids=range(8),
 )
-def test_no_answers(raw: bytes, message: str) -> None:
-    with pytest.raises(WireError, match=message):
-        answer(raw).read()
+def test_what_is_no_whole_answer_is_an_error(raw: bytes, message: str) -> None:
+    with pytest.raises(HTTPException, match=message):
+        fetch(raw)
 
 
-@given(st.binary(max_size=200) | st.binary(max_size=100).map(lambda tail: b"HTTP/1.1 200 OK\r\n" + tail))
-def test_any_bytes_are_an_answer_or_an_error(raw: bytes) -> None:
+HEADS = [b"", b"HTTP/1.1 200 OK\r\n", b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"]
+
+
+@given(st.sampled_from(HEADS), st.binary(max_size=100))
+def test_any_bytes_are_an_answer_or_an_error(head: bytes, tail: bytes) -> None:
     try:
-        body = answer(raw).read()
-    except WireError, ConnectionResetError:
+        body = fetch(head + tail)
+    except HTTPException, ConnectionResetError:
         return
-    assert len(body) <= len(raw)
+    assert len(body) <= len(tail)
+
+
+def test_an_answer_that_ends_with_its_connection_can_be_timed_interrupted_and_closed() -> None:
+    ours, theirs = socket.socketpair()
+    with theirs, contextlib.closing(Connection(lambda: ours, "x")) as connection:
+        theirs.sendall(b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\na\nb")
+        lines = read_lines(connection.ask("GET", "/"))
+        assert next(lines) == b"a"
+        connection.set_timeout(30)
+        assert ours.gettimeout() == 30
+        connection.interrupt()
+        assert theirs.recv(1000).startswith(b"GET / ")
+        assert theirs.recv(1000) == b""
+    assert ours.fileno() == -1
+    assert list(lines) == []
 
 
 def test_lines_come_as_they_are_sent() -> None:
@@ -99,12 +94,12 @@ def test_lines_come_as_they_are_sent() -> None:
 
     thread = threading.Thread(target=serve)
     thread.start()
-    lines = connection.request("GET", "/", None, {}).lines()
+    lines = read_lines(connection.ask("GET", "/"))
     assert next(lines) == b"a"
     theirs.sendall(b"3\r\nd\n\n\r\n")
     assert [next(lines), next(lines)] == [b"bcd", b""]
     threading.Timer(0.1, connection.interrupt).start()
-    with pytest.raises(WireError):
+    with pytest.raises(HTTPException):
         next(lines)
     thread.join()
     connection.close()
@@ -135,7 +130,7 @@ def test_a_connection_that_the_server_closed_is_opened_again(tmp_path: Path, cap
 @pytest.mark.parametrize(
     ("raw", "message"),
     [
-        (b"SSH-2.0-OpenSSH_9.2\r\n", "is not fleetd: it begins with b'SSH-2.0-OpenSSH_9.2'"),
+        (b"SSH-2.0-OpenSSH_9.2\r\n", "is not fleetd: it begins with 'SSH-2.0-OpenSSH_9.2'"),
         (b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", "is not fleetd (status 200, no JSON)"),
         (b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: 2\r\n\r\n[]", "is not fleetd (status 502, no JSON)"),
         (
@@ -291,7 +286,7 @@ def test_list_commands_load_little(tmp_path: Path) -> None:
         program = (
             "import sys; from flotilla.cli.fleetctl.main import main;"
             f"assert main(['--endpoint=unix://{tmp_path}/s', 'list-machines']) == 0;"
-            "print([m for m in ('http.client', 'ssl', 'email', 'dataclasses', 'argparse', 'asyncio', 'aiohttp',"
+            "print([m for m in ('dataclasses', 'argparse', 'asyncio', 'aiohttp',"
             "'subprocess', 'inspect') if m in sys.modules], file=sys.stderr)"
         )
         done = subprocess.run(
@@ -327,7 +322,8 @@ def test_fd_forward_joins_a_socket(tmp_path: Path) -> None:
         with subprocess.Popen([*command, f"{tmp_path}/s"], **pipes) as process:  # type: ignore[call-overload]
             process.stdin.write(b"GET /fleet/v1/state HTTP/1.1\r\nHost: x\r\n\r\n")
             process.stdin.flush()
-            assert Response(process.stdout).read() == b"{}"
+            assert process.stdout.readline() == b"HTTP/1.1 200 OK\r\n"
+            assert process.stdout.read(int(parse_headers(process.stdout)["Content-Length"])) == b"{}"
             process.stdin.close()
             assert process.wait(10) == 0
     done = subprocess.run([*command, f"{tmp_path}/none"], cwd=FLEET, capture_output=True, text=True, timeout=30)
