@@ -106,7 +106,7 @@ async def test_machines_whose_leases_end_one_after_the_other_are_lost_together(
     registry = Registry(MemoryEtcd(server), keys)  # type: ignore[arg-type]
     for number in range(60):
         assert await registry.put_unit(f"u{number:02d}.service", parse_unit(SLEEP), "launched", None)
-    engine = engines.Engine(MemoryEtcd(server), keys, "e", 1000, StateFiles(tmp_path), 5)  # type: ignore[arg-type]
+    engine = engines.LeaderLoop(MemoryEtcd(server), keys, "e", 1000, StateFiles(tmp_path), 5)  # type: ignore[arg-type]
     assert await engine._campaign()
     heard = await engine._begin()
 
@@ -129,8 +129,8 @@ async def test_machines_whose_leases_end_one_after_the_other_are_lost_together(
     assert await decide() == {C: 60}
 
 
-def lonely_engine(server: Server, tmp_path: Path) -> engines.Engine:
-    return engines.Engine(MemoryEtcd(server), Keys("/t/"), "e", 1000, StateFiles(tmp_path), 5)  # type: ignore[arg-type]
+def lonely_engine(server: Server, tmp_path: Path) -> engines.LeaderLoop:
+    return engines.LeaderLoop(MemoryEtcd(server), Keys("/t/"), "e", 1000, StateFiles(tmp_path), 5)  # type: ignore[arg-type]
 
 
 async def test_a_unit_without_a_place_is_on_no_lost_machine(tmp_path: Path) -> None:

@@ -90,7 +90,7 @@ class DictMemory:
 class Leader:
     """One engine, driven by hand: what it does in tasks happens here in steps."""
 
-    engine: engines.Engine
+    engine: engines.LeaderLoop
     client: MemoryEtcd
     at: int = 0
     """The revision up to which it has heard of changes."""
@@ -161,7 +161,7 @@ class Cluster(RuleBasedStateMachine):
     def _leader(self, number: int) -> Leader:
         client = MemoryEtcd(self.server)
         memory = DictMemory()
-        made = engines.Engine(client, KEYS, f"e{number}", ENGINE_TTL, memory, grace=GRACE)  # type: ignore[arg-type]
+        made = engines.LeaderLoop(client, KEYS, f"e{number}", ENGINE_TTL, memory, grace=GRACE)  # type: ignore[arg-type]
         return Leader(made, client)
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
@@ -374,7 +374,7 @@ class Cluster(RuleBasedStateMachine):
         if holder is None or holder.mod != mine:
             assert self.server.revision == before, "an engine wrote that does not lead"
 
-    async def _decide(self, engine: engines.Engine) -> None:
+    async def _decide(self, engine: engines.LeaderLoop) -> None:
         await engine._apply(engine._plan())
 
     def _one_that_leads(self, number: int) -> int:
@@ -698,7 +698,7 @@ def _without(kind: str) -> Callable[[pytest.MonkeyPatch], None]:
     """Engines whose writes do not compare keys of one kind; "": nothing at all."""
 
     def patch(monkeypatch: pytest.MonkeyPatch) -> None:
-        async def commit(self: engines.Engine, batch: Sequence[engines.Write]) -> bool:
+        async def commit(self: engines.LeaderLoop, batch: Sequence[engines.Write]) -> bool:
             compares = [e.if_mod(KEYS.leader, self._epoch), *(c for write in batch for c in write.compares)]
             kept = [c for c in compares if kind and f"/{kind}" not in base64.b64decode(c["key"]).decode()]
             result = await self.etcd.txn(kept, [o for write in batch for o in write.operations])
@@ -707,21 +707,21 @@ def _without(kind: str) -> Callable[[pytest.MonkeyPatch], None]:
                     self._enter_own(write, result.revision)
             return result.succeeded
 
-        monkeypatch.setattr(engines.Engine, "_commit", commit)
+        monkeypatch.setattr(engines.LeaderLoop, "_commit", commit)
 
     return patch
 
 
 def _goes_on_after_an_unknown_outcome(monkeypatch: pytest.MonkeyPatch) -> None:
-    real = engines.Engine._commit
+    real = engines.LeaderLoop._commit
 
-    async def commit(self: engines.Engine, batch: Sequence[engines.Write]) -> bool:
+    async def commit(self: engines.LeaderLoop, batch: Sequence[engines.Write]) -> bool:
         try:
             return await real(self, batch)
         except e.Unreachable:
             return False
 
-    monkeypatch.setattr(engines.Engine, "_commit", commit)
+    monkeypatch.setattr(engines.LeaderLoop, "_commit", commit)
 
 
 def _does_not_wait_for_the_stop(monkeypatch: pytest.MonkeyPatch) -> None:
