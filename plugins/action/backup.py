@@ -8,10 +8,11 @@ from __future__ import annotations
 import time
 import typing as t
 
-from ..plugin_utils._application import ClusterAction, Deadline, Values, run_operation
+from ..plugin_utils._application import ClusterAction, Values
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
+from ...src.flotilla.deploy.data_operations import Deadline, run_operation
 from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.messages.protection import VERIFY, make_request
 from ...src.flotilla.messages.verdict import format_iso_time

@@ -6,17 +6,17 @@
 from __future__ import annotations
 
 import typing as t
-from dataclasses import replace
 from datetime import datetime
 
-from ..plugin_utils._application import ClusterAction, Deadline, Values, run_operation
+from ..plugin_utils._application import ClusterAction, Values
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
+from ...src.flotilla.deploy.data_operations import Deadline, fetch_restore_plan, make_restore_request, run_operation
 from ...src.flotilla.messages.errors import CtlError
-from ...src.flotilla.messages.protection import RESTORE, VOLUME, RestorePlan, make_request
+from ...src.flotilla.messages.protection import VOLUME, RestorePlan
 from ...src.flotilla.messages.verdict import format_iso_time
-from ...src.flotilla.messages.volumes import BACKUP, STANDBY, VolumeStatus, list_lost
+from ...src.flotilla.messages.volumes import VolumeStatus, list_lost
 
 
 def _parse_time(text: str) -> float:
@@ -52,18 +52,17 @@ class ActionModule(ClusterAction):
     def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
         name, source, deadline = asked["application"], asked["source"], Deadline(asked["timeout"])
         until = _parse_time(asked["time"]) if asked["time"] else 0
-        origin = source if source in ("", BACKUP, STANDBY) else VOLUME
-        if until and origin not in ("", BACKUP):
-            raise CtlError(f"only backups have several times: leave out time, or source {source}")
-        is_chosen = bool(until) or origin == VOLUME
+        try:
+            request = make_restore_request(name, source, until, asked["volumes"])
+        except ValueError as error:
+            raise CtlError(f"{error}: leave out time, or source {source}") from None
+        is_chosen = bool(until) or request.origin == VOLUME
         unchanged = {"changed": False, "volumes": [], "time": ""}
         statuses = cluster.take_inventory().volumes
         own = [one for one in statuses if one.volume.application == name and not one.volume.copy_of]
         if own and not (is_chosen or list_lost(own)):
             return unchanged
-        request = replace(make_request(name, RESTORE), dry_run=True, origin=origin, until=until)
-        request = replace(request, source=source if origin == VOLUME else "", volumes=tuple(asked["volumes"]))
-        plan = cluster.begin_operation(request).plan
+        plan = fetch_restore_plan(cluster, request)
         if not (_repairs(plan, own) or (is_chosen and not _is_restored(plan, statuses))):
             return unchanged
         if not self._task.check_mode:

@@ -6,8 +6,6 @@
 from __future__ import annotations
 
 import json
-import math
-import time
 import typing as t
 
 from ansible.errors import AnsibleConnectionFailure
@@ -18,8 +16,8 @@ from . import _package  # noqa: F401  # pylint: disable=unused-import
 # isort: split
 from ...src.flotilla.client.applications import Cluster, Request
 from ...src.flotilla.deploy.apply import Options, Outcome
+from ...src.flotilla.deploy.data_operations import Deadline  # noqa: F401
 from ...src.flotilla.messages.errors import CtlError, UnreachableError
-from ...src.flotilla.messages.protection import OperationRequest, Protection, carry_out
 from ...src.flotilla.plan.validation import name_errors
 from ...src.flotilla.spec.request import Policy
 from ._output import progress
@@ -88,30 +86,6 @@ class ClusterAction(ActionBase):
         finally:
             action._remove_tmp_path(action._connection._shell.tmpdir)
         return {**result, "ansible_facts": transport.discovered} if transport.discovered else result
-
-
-class Deadline:
-    """The end of the option ``timeout``, after which the cluster goes on without the task."""
-
-    def __init__(self, seconds: float) -> None:
-        if not 0 < seconds < math.inf:
-            raise CtlError(f"timeout is {seconds:g}; give seconds greater than 0")
-        self._end = time.monotonic() + seconds
-
-    def check(self, what: str) -> None:
-        """Raise CtlError, with a sentence that begins so, if the time is over."""
-        if time.monotonic() > self._end:
-            raise CtlError(f"{what}; the cluster goes on with it: raise timeout")
-
-
-def run_operation(cluster: Cluster, request: OperationRequest, deadline: Deadline) -> None:
-    """Have the cluster carry out an operation on an application's data. Raises CtlError."""
-
-    def read(application: str, revision: int) -> Protection:
-        deadline.check(f"the operation on {application} has not ended yet")
-        return cluster.read_protection(application, revision)
-
-    carry_out(request, cluster.begin_operation, read)
 
 
 class ApplicationAction(ClusterAction):

@@ -12,11 +12,10 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from .errors import CtlError
 from .verdict import format_iso_time, time_text
 from .volumes import BACKUP, STANDBY, Verification, Volume, covers
 
@@ -306,34 +305,3 @@ def without_credentials(text: str) -> str:
 def make_request(application: str, kind: str) -> OperationRequest:
     """Return a request with a new token."""
     return OperationRequest(application, kind, os.urandom(8).hex())
-
-
-def carry_out(
-    request: OperationRequest,
-    begin: Callable[[OperationRequest], Operation],
-    read: Callable[[str, int], Protection],
-    tell: Callable[[str], None] = lambda _text: None,
-) -> Operation:
-    """Have the cluster carry out an operation, after any that runs. Raises CtlError.
-
-    :param begin: sends the request
-    :param read: returns an application's record once its revision is not the given one, or after some seconds
-    :param tell: gets each step
-    """
-
-    def follow(operation: Operation, is_own: bool) -> Operation:
-        revision, told = 0, ""
-        while not operation.ended:
-            if is_own and operation.progress not in ("", told):
-                tell(told := operation.progress)
-            record = read(operation.application, revision)
-            interrupted = replace(operation, ended=1, error="a restore or a failover has interrupted it: try again")
-            operation, revision = record.find(operation.token) or interrupted, record.revision
-        return operation
-
-    while (operation := begin(request)).token != request.token:
-        tell(f"Waiting for the end of the operation {operation.kind}, which began at {time_text(operation.begun)}")
-        follow(operation, is_own=False)
-    if (operation := follow(operation, is_own=True)).error:
-        raise CtlError("\n".join([*operation.result, operation.error]))
-    return operation

@@ -7,18 +7,16 @@
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
 from ...client.session import err, out, tell
-from ...deploy import operations
+from ...deploy import data_operations, operations
 from ...deploy.application import Application
 from ...deploy.errors import RefusedError
-from ...deploy.follow import PATIENCE, await_network
-from ...messages.errors import CtlError, UnreachableError, UsageError
-from ...messages.protection import RESTORE, VERIFY, VOLUME, OperationRequest, Protection, carry_out, make_request
+from ...messages.errors import CtlError, UsageError
+from ...messages.protection import VERIFY, VOLUME, OperationRequest, make_request
 from ...messages.verdict import time_text
 from ...messages.volumes import BACKUP, STANDBY, VolumeStatus, advise_on_loss, list_lost, size_text
 from ...plan.render.files import build_backup_file
@@ -29,26 +27,12 @@ from .show import print_records
 
 def run_operation(context: Context, request: OperationRequest) -> None:
     """Have the cluster carry out an operation, and print its steps and its result. Raises CtlError."""
-    goes_on = "The cluster finishes what it has begun, and starts what it has stopped: see 'flotilla volume ls'"
-
-    def read(application: str, revision: int) -> Protection:
-        end = time.monotonic() + PATIENCE
-        while True:
-            try:
-                return context.cluster.read_protection(application, revision)
-            except UnreachableError as error:
-                if time.monotonic() > end:
-                    raise UnreachableError(f"{error}. {goes_on}") from None
-            time.sleep(1)
-
     try:
-        operation = carry_out(request, context.cluster.begin_operation, read, tell)
+        operation = data_operations.run_operation(context.cluster, request, data_operations.Deadline(), tell)
     except KeyboardInterrupt:
-        err(f"\n{goes_on}")
+        err(f"\n{data_operations.GOES_ON}")
         raise
     out("\n".join(operation.result))
-    if operation.application and operation.kind in (BACKUP, RESTORE):
-        await_network(context.cluster, operation.application)
 
 
 def _try_each(work: Callable[[str], None], subjects: Iterable[str]) -> None:
@@ -108,7 +92,7 @@ def parse_until(text: str, now: datetime) -> int:
 
 
 def _restore(context: Context, request: OperationRequest) -> None:
-    plan = context.cluster.begin_operation(replace(request, dry_run=True)).plan
+    plan = data_operations.fetch_restore_plan(context.cluster, request)
     err("\n".join(plan.lines))
     if context.arguments.dry_run:
         out("Dry run: nothing was changed.")
@@ -137,25 +121,23 @@ def _restore_lost(statuses: Sequence[VolumeStatus], restore: Callable[[str], Non
 
 def restore_command(context: Context) -> int:
     given = context.arguments
-    origin = given.source if given.source in ("", BACKUP, STANDBY) else VOLUME
-    if given.time and origin not in ("", BACKUP):
-        raise UsageError(f"only backups have several times: leave out --time, or --from {given.source}")
-    if given.lost and (given.volumes or origin == VOLUME):
-        raise UsageError("--lost takes whole applications: leave it out, or the names of volumes")
     until = parse_until(given.time, datetime.now()) if given.time else 0
+    try:
+        asked = data_operations.make_restore_request("", given.source, until, given.volumes)
+    except ValueError as error:
+        raise UsageError(f"{error}: leave out --time, or --from {given.source}") from None
+    if given.lost and (asked.volumes or asked.origin == VOLUME):
+        raise UsageError("--lost takes whole applications: leave it out, or the names of volumes")
     machine = context.session.machine(given.machine).id if given.machine else ""
 
     def restore(application: str, settings: str = "") -> None:
-        request = replace(make_request(application, RESTORE), origin=origin, source=given.source * (origin == VOLUME))
-        _restore(
-            context, replace(request, until=until, volumes=tuple(given.volumes), machine=machine, settings=settings)
-        )
+        _restore(context, replace(asked, application=application, machine=machine, settings=settings))
 
     statuses = context.cluster.take_inventory().volumes
     if given.lost:
         _restore_lost([one for one in statuses if context.given_name in ("", one.volume.application)], restore)
     else:
-        restore(context.name, _lend_settings(context) if origin in ("", BACKUP) else "")
+        restore(context.name, _lend_settings(context) if asked.origin in ("", BACKUP) else "")
     return 0
 
 

@@ -1,0 +1,100 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Asks the cluster for backups, restores and verifications, and follows them: for ``flotilla`` and Ansible."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+
+from ..client.applications import Cluster
+from ..messages.errors import CtlError, UnreachableError
+from ..messages.protection import RESTORE, VOLUME, Operation, OperationRequest, Protection, RestorePlan, make_request
+from ..messages.verdict import time_text
+from ..messages.volumes import BACKUP, STANDBY
+from .follow import PATIENCE, await_network
+
+GOES_ON = "The cluster finishes what it has begun, and starts what it has stopped: see 'flotilla volume ls'"
+
+
+class Deadline:
+    """The end of a module's option ``timeout``, after which the cluster goes on without the client; None for never."""
+
+    def __init__(self, seconds: float | None = None) -> None:
+        if seconds is not None and not 0 < seconds < math.inf:
+            raise CtlError(f"timeout is {seconds:g}; give seconds greater than 0")
+        self._end = time.monotonic() + (seconds or math.inf)
+
+    def check(self, what: str) -> None:
+        """Raise CtlError, with a sentence that begins so, if the time is over."""
+        if time.monotonic() > self._end:
+            raise CtlError(f"{what}; the cluster goes on with it: raise timeout")
+
+
+def make_restore_request(application: str, source: str, until: float, volumes: Iterable[str]) -> OperationRequest:
+    """Return the request for a restore. Raises ValueError for a time with a source that is no backup.
+
+    :param source: BACKUP, STANDBY, a name from ``volume ls``, or "" for the cluster's choice
+    """
+    origin = source if source in ("", BACKUP, STANDBY) else VOLUME
+    if until and origin not in ("", BACKUP):
+        raise ValueError("only backups have several times")
+    request = replace(make_request(application, RESTORE), origin=origin, until=until, volumes=tuple(volumes))
+    return replace(request, source=source) if origin == VOLUME else request
+
+
+def fetch_restore_plan(cluster: Cluster, request: OperationRequest) -> RestorePlan:
+    """Return what a restore or a copy would do. Raises CtlError."""
+    return cluster.begin_operation(replace(request, dry_run=True)).plan
+
+
+def _read_news(cluster: Cluster, application: str, revision: int, deadline: Deadline) -> Protection:
+    """Return an application's record once it has changed. A fleetd may be away for a while, as when a leader dies."""
+    end = time.monotonic() + PATIENCE
+    while True:
+        deadline.check(f"the operation on {application or 'the volume'} has not ended yet")
+        try:
+            return cluster.read_protection(application, revision)
+        except UnreachableError as error:
+            if time.monotonic() > end:
+                raise UnreachableError(f"{error}. {GOES_ON}") from None
+        time.sleep(1)
+
+
+def _follow(cluster: Cluster, operation: Operation, deadline: Deadline, tell: Callable[[str], None]) -> Operation:
+    revision, told = 0, ""
+    while not operation.ended:
+        if operation.progress not in ("", told):
+            tell(told := operation.progress)
+        record = _read_news(cluster, operation.application, revision, deadline)
+        interrupted = replace(operation, ended=1, error="a restore or a failover has interrupted it: try again")
+        operation, revision = record.find(operation.token) or interrupted, record.revision
+    return operation
+
+
+def _tell_nothing(_text: str) -> None:
+    pass
+
+
+def run_operation(
+    cluster: Cluster, request: OperationRequest, deadline: Deadline, tell: Callable[[str], None] = _tell_nothing
+) -> Operation:
+    """Have the cluster carry out an operation, after any that runs, and return it. Raises CtlError.
+
+    :param tell: gets each step
+    """
+    while (operation := cluster.begin_operation(request)).token != request.token:
+        tell(f"Waiting for the end of the operation {operation.kind}, which began at {time_text(operation.begun)}")
+        _follow(cluster, operation, deadline, _tell_nothing)
+    operation = _follow(cluster, operation, deadline, tell)
+    try:
+        if operation.error:
+            raise CtlError(operation.error)
+        if operation.application and operation.kind in (BACKUP, RESTORE):  # it may have restarted services
+            await_network(cluster, operation.application)
+    except CtlError as error:
+        raise CtlError("\n".join([*operation.result, str(error)])) from None
+    return operation
