@@ -273,3 +273,16 @@ def test_a_backup_that_has_only_the_dump_of_a_folder_is_restored_whole(repositor
     found = restore(repository, SavedVolume("volume", "m", snapshot=snapshot, dumps=parts), tmp_path / "restored")
     assert found == {"beside.log": "1", **{f"data/{name}": text for name, text in dumped.items()}}
     assert (tmp_path / "restored/data/pg/link").is_dir()
+
+
+def test_an_archive_is_whole_only_with_its_end(tmp_path):
+    write_files(tmp_path, {"a": "x" * 512, "b": "\0" * 2048, "c": "x" * 70_000})
+    archive = subprocess.run(["tar", "-C", tmp_path, "-c", "a", "b", "c"], capture_output=True, check=True).stdout
+    end = 4096 + 70_144
+    for length in (1024, 1100, 1536, 3584, 3600, 50_000, end, end + 512):
+        with pytest.raises(tarfile.TarError):
+            dumps.copy_archive(io.BytesIO(archive[:length]), len)
+    with pytest.raises(tarfile.TarError):
+        dumps.copy_archive(io.BytesIO(archive + archive[:1024]), len)
+    for whole in (archive, archive[: end + 1024], archive * 2, archive + b"done\n"):
+        assert dumps.copy_archive(io.BytesIO(whole), len).size == len(whole)

@@ -34,6 +34,7 @@ _SQLITE_HEADER = b"SQLite format 3\0"
 # Of each kind. Patterns are arguments of restic and du, which compare each file with each one. The rest is saved twice.
 _MOST_LEFT_OUT = 200
 _CHUNK = 64 * 1024
+_END_OF_ARCHIVE = bytes(2 * tarfile.BLOCKSIZE)
 
 
 class Contents(NamedTuple):
@@ -65,27 +66,38 @@ def _normalize(member: str) -> str:
 
 
 class _Tee(io.RawIOBase):
-    """A stream that passes on and counts all that is read from it."""
+    """A stream that passes on and counts all that is read from it.
+
+    :ivar last_end: the offset of the last bytes that could be the end of a tar archive; -1 without any
+    """
 
     def __init__(self, source: io.BufferedIOBase, write: Callable[[bytes], object]) -> None:
         self._source, self._write, self.count = source, write, 0
+        self.last_end, self._tail = -1, b""
 
     def read(self, size: int = -1) -> bytes:
         self._write(data := self._source.read(size))
-        self.count += len(data)
+        window = self._tail + data
+        if (found := window.rfind(_END_OF_ARCHIVE)) >= 0:
+            self.last_end = self.count - len(self._tail) + found
+        self.count, self._tail = self.count + len(data), window[-len(_END_OF_ARCHIVE) :]
         return data
 
 
 def copy_archive(source: io.BufferedIOBase, write: Callable[[bytes], object]) -> Contents:
-    """Pass all of a tar archive to ``write``, and return what it has. Raises tarfile.TarError if it ends in a file."""
-    stream, sizes, databases = _Tee(source, write), dict[str, int](), set[str]()
+    """Pass all of a tar archive to ``write``, and return what it has. Raises tarfile.TarError unless it is whole."""
+    stream, sizes, databases, end = _Tee(source, write), dict[str, int](), set[str](), 0
     with tarfile.open(fileobj=stream, mode="r|", bufsize=_CHUNK, ignore_zeros=True) as archive:
         for member in archive:
+            end = archive.offset
             if member.isfile() and ".." not in member.name.split("/"):  # tar unpacks no such name
                 name, content = _normalize(member.name), archive.extractfile(member)
                 sizes[name] = member.size
                 if content and content.read(len(_SQLITE_HEADER)) == _SQLITE_HEADER:
                     databases.add(name)
+    # tar itself takes an archive that breaks off between two files for a whole one
+    if stream.last_end < end:
+        raise tarfile.ReadError("it lacks the blocks that end an archive")
     folders = _list_database_folders(sizes)
     others = (name for name in sizes if folders.isdisjoint(_list_folders(name)))
     files = {name for kind in (databases, others) for name in heapq.nlargest(_MOST_LEFT_OUT, kind, sizes.__getitem__)}
