@@ -16,8 +16,8 @@ from ...src.flotilla.client.applications import Cluster
 from ...src.flotilla.common.unit.progress import DONE, ENDED, Goal, Patience, progress
 from ...src.flotilla.common.unit.records import choose_machine, with_names
 from ...src.flotilla.messages.errors import CtlError
-from ...src.flotilla.messages.machine_calls import RunVolumeTasks
-from ...src.flotilla.messages.machine_requests import COPY, MachineRequest, VolumeTask
+from ...src.flotilla.messages.machine_requests import MachineRequest
+from ...src.flotilla.messages.volume_calls import CopyVolumes
 from ...src.flotilla.messages.volume_moves import choose, follow, matching
 from ...src.flotilla.messages.volumes import RECORDED, MoveRequest, Volume
 
@@ -50,11 +50,11 @@ def _await_units(cluster: Cluster, names: t.Collection[str], pause: t.Callable[[
 
 
 def _copy(cluster: Cluster, asked: Values, volume: Volume) -> None:
-    task = VolumeTask(COPY, volume.name, volume.generation, source=asked["copy_of"])
-    reports = cluster.ask(MachineRequest.of(RunVolumeTasks((task,)), machines=[volume.machine]))
+    call = CopyVolumes({volume.name: asked["copy_of"]}, volume.generation)
+    reports = cluster.ask(MachineRequest.of(call, machines=[volume.machine]))
     if why := reports[0].failure if reports else "it is not present":
-        raise CtlError(f"{asked['machine']} cannot copy {task.source}: {why}")
-    cluster.record_volume(replace(volume, used=True, size=reports[0].get(RunVolumeTasks)[0].size))
+        raise CtlError(f"{asked['machine']} cannot copy {asked['copy_of']}: {why}")
+    cluster.record_volume(replace(volume, used=True, size=reports[0].get(CopyVolumes)[volume.name]))
 
 
 def _have(cluster: Cluster, asked: Values, deadline: Deadline, check_mode: bool) -> dict[str, t.Any]:

@@ -215,7 +215,7 @@ def test_a_takeover_stops_copies_and_only_then_removes() -> None:
     first, last = (one for one in plan.cluster.requests if one.machines == ("two",))
     stop, copy = first.calls
     assert stop == StopContainers(("shop-db-1",))
-    assert [(one.source, one.name) for one in copy.tasks] == [("/opt/rows", "shop_rows")]
+    assert copy.sources == {"shop_rows": "/opt/rows"}
     assert last.calls == (RemoveContainers(("shop-db-1",)),)
 
 

@@ -35,6 +35,7 @@ from flotilla.fleetd.releases.store import ReleaseStore
 from flotilla.fleetd.streams.peers import Identity, Peers, Serve
 from flotilla.fleetd.streams.server import StreamServer
 from flotilla.messages import data_calls as data
+from flotilla.messages import volume_calls
 from flotilla.messages.connections import ANSWERED, UFW, Firewall, Result
 from flotilla.messages.image_names import is_kept_name, kept_name
 from flotilla.messages.machine_calls import (
@@ -49,27 +50,8 @@ from flotilla.messages.machine_calls import (
     RemoveVolume,
     ReportNetwork,
     Resources,
-    RunVolumeTasks,
 )
-from flotilla.messages.machine_requests import (
-    CHECK,
-    DISCARD,
-    DROP_SNAPSHOTS,
-    ENTER_POOL,
-    KEEP_ASIDE,
-    MARK,
-    PROMOTE,
-    RECEIVE,
-    RECEIVE_SNAPSHOT,
-    RUN_COMMAND,
-    SEND_SNAPSHOT,
-    Call,
-    Image,
-    MachineReport,
-    MachineRequest,
-    VolumeReport,
-    VolumeTask,
-)
+from flotilla.messages.machine_requests import Call, Image, MachineReport, MachineRequest
 from flotilla.messages.protection import Backup, BackupList, SavedVolume
 from flotilla.messages.releases import Application, Release
 from flotilla.messages.volumes import StoredSnapshot
@@ -305,51 +287,64 @@ class ReleaseCluster:
             return replace(report, errors=report.errors or (self.failures[kind],))
         return report.with_result(type(call), self._pretend(letter, call))
 
-    async def _work_on(self, letter: str, tasks: Sequence[VolumeTask]) -> MachineReport:
-        here, reports = self.volumes[letter], []
-        for task in tasks:
-            await self._begin(kind := (letter, task.action, task.final))
-            if kind in self.failures or (task.action == CHECK and task.name not in here):
-                return MachineReport(errors=(self.failures.get(kind, f"{task.name} is gone"),))
-            if task.action in (ENTER_POOL, PROMOTE, KEEP_ASIDE, SEND_SNAPSHOT, RECEIVE_SNAPSHOT, DROP_SNAPSHOTS):
-                reports.append(self._with_snapshots(letter, task))
-                continue
-            if task.action == RECEIVE and self.lacks_room:
-                here.difference_update(task.old_copies)
-            if task.action == MARK or (task.action == RECEIVE and task.final):
-                here.add(task.name)
-            elif task.action == DISCARD and task.keep_as:
-                here ^= {task.name, task.keep_as} if task.name in here else set()
-                reports.append(VolumeReport(task.keep_as, exists=True))
-                continue
-            elif task.action == DISCARD and task.generation:
-                here.discard(task.name)
-            reports.append(
-                VolumeReport(task.name, task.name in here or task.action == RUN_COMMAND, task.name not in here, 2**20)
-            )
-        return MachineReport().with_result(RunVolumeTasks, tuple(reports))
+    async def _work_on(self, letter: str, call: Call[Any], report: MachineReport) -> MachineReport:
+        if report.errors:
+            return report
+        await self._begin(kind := (letter, call.name.removesuffix("-volumes"), getattr(call, "final", False)))
+        checked = call.records if isinstance(call, volume_calls.CheckVolumes) else ()
+        gone = [f"{one.name} is gone" for one in checked if one.name not in self.volumes[letter]]
+        if kind in self.failures or gone:
+            return replace(report, errors=(self.failures.get(kind) or gone[0],))
+        return report.with_result(type(call), self._with_volumes(letter, call))
 
-    def _with_snapshots(self, letter: str, task: VolumeTask) -> VolumeReport:
+    def _with_volumes(self, letter: str, call: Call[Any]) -> object:
         here = self.volumes[letter]
-        if task.action == KEEP_ASIDE:
-            here ^= {task.name, f"{task.name}.{task.token}"} if task.name in here else set()
-            return VolumeReport(f"{task.name}.{task.token}", exists=True)
-        if task.action == PROMOTE:
-            here.update(task.volumes)
-        elif task.content:
-            self.snapshots[letter, task.name] = task.content
-        elif task.action == DROP_SNAPSHOTS:
-            self.snapshots.pop((letter, task.name), None)
-        done = {(letter, PROMOTE, False), (letter, ENTER_POOL, True)}
-        return VolumeReport(task.name, exists=letter in self.restored_into_pool or bool(done.intersection(self.tasks)))
+        match call:
+            case volume_calls.InspectVolume(name):
+                return volume_calls.VolumeReport(name in here, name not in here, 2**20)
+            case volume_calls.MarkVolumes(markers):
+                here.update(markers)
+                return dict.fromkeys(markers, volume_calls.VolumeReport(exists=True, empty=False, size=2**20))
+            case volume_calls.ServeVolumes(names):
+                return tuple(volume_calls.ServedVolume(name, 0, 2**20) for name in names if name in here)
+            case volume_calls.ReceiveVolumes():
+                here.difference_update(call.old_copies if self.lacks_room else ())
+                here.update(one.name for one in call.served if call.final)
+            case volume_calls.CopyVolumes(sources):
+                return dict.fromkeys(sources, 2**20)
+            case volume_calls.DiscardMove(name, keep_as=kept) if kept:
+                here ^= {name, kept} if name in here else set()
+                return {kept: 0}
+            case volume_calls.DiscardMove(name, generation=generation) if generation:
+                here.discard(name)
+            case volume_calls.KeepAside(name, label=label):
+                here ^= {name, f"{name}.{label}"} if name in here else set()
+                return {f"{name}.{label}": 0}
+        return self._with_snapshots(letter, call)
+
+    def _with_snapshots(self, letter: str, call: Call[Any]) -> object:
+        match call:
+            case volume_calls.RunCommand():
+                return True
+            case volume_calls.EnterPool():
+                done = {(letter, "promote", False), (letter, "enter-pool", True)}
+                return letter in self.restored_into_pool or bool(done.intersection(self.tasks))
+            case volume_calls.PromoteSnapshot():
+                self.volumes[letter].update(call.generations)
+            case volume_calls.SendSnapshot(content) | volume_calls.ReceiveSnapshot(content):
+                self.snapshots[letter, content.application] = content
+            case volume_calls.DropSnapshots(application):
+                self.snapshots.pop((letter, application), None)
+        return call.empty
 
     async def execute(self, machine: str, request: Request) -> AsyncIterator[Answer]:
         """What the machines answer."""
         if request.what == "machine":
             asked, letter = machine_request(request), machine[0]
-            work = asked.find(RunVolumeTasks)
-            report = await self._work_on(letter, work.tasks) if work else MachineReport()
+            report = MachineReport()
             for call in asked.calls:
+                if call.__module__ == volume_calls.__name__:
+                    report = await self._work_on(letter, call, report)
                 if call.__module__ == data.__name__:
                     report = await self._answer_about_data(letter, call, report)
                 report = self._answer(letter, call, report)

@@ -19,21 +19,19 @@ from flotilla.messages.machine_calls import (
     InspectImages,
     RemoveVolume,
     Resources,
-    RunVolumeTasks,
     StopContainers,
 )
 from flotilla.messages.machine_requests import (
-    COPY,
     Call,
     ForeignContainer,
     Listener,
     MachineReport,
     MachineRequest,
-    VolumeTask,
 )
+from flotilla.messages.volume_calls import CopyVolumes
 from flotilla.node import machine_request, volume_tasks
 from flotilla.supervisor import resources
-from flotilla.supervisor.leader import Engine
+from flotilla.supervisor.engine import Engine
 
 Play = Callable[[str, str], None]
 # as docker does, it lists the images that it has and fails for the others
@@ -176,5 +174,5 @@ def test_no_volume_is_copied_from_a_container_that_does_not_stop(play: Play, tmp
     known = json.dumps([{"Name": "/db", "State": {"Running": True}, "Config": {}, "Mounts": []}])
     play("docker", f"echo $1 >>{tmp_path}/calls; [ $1 = inspect ] || exit 1; echo '{known}'")
     with pytest.raises(CtlError):
-        answer(StopContainers(("db",)), RunVolumeTasks((VolumeTask(COPY, "new", source="old"),)))
+        answer(StopContainers(("db",)), CopyVolumes({"new": "old"}))
     assert (tmp_path / "calls").read_text().split() == ["inspect", "stop"]

@@ -27,7 +27,7 @@ from flotilla.fleetd.protection.requests import Requests
 from flotilla.messages.data_calls import FoundVolume, InstallVolumes, Inventory, ListData
 from flotilla.messages.protection import OperationRequest, Protection
 from flotilla.messages.verdict import time_text
-from flotilla.messages.volumes import Marker, Volume
+from flotilla.messages.volumes import Marker, MoveKind, MoveState, Volume
 
 DB, MIGRATE, WEB = "shop-db@1.service", "shop-migrate.service", "shop-web@1.service"
 BACKUP = {"target": "sftp:b:/b", "password": "word", "times": "*-02-29"}
@@ -441,7 +441,7 @@ def test_a_report_from_during_a_move_that_was_cancelled_changes_no_record(saved:
     store, other = saved.cluster.api.volumes, "f" * 32
     before, after = (saved.cluster.run(store.read_records()) for _ in range(2))
     (record,) = after.volumes.values()
-    before.volumes[record.key] = replace(record, token=TOKEN, target=other)
+    before.volumes[record.key] = replace(record, move=MoveState.begin(MoveKind.REQUESTED, other, TOKEN))
     ahead = replace(record, generation=record.generation + 1)
     report = Inventory((FoundVolume(record.name, Marker(ahead.generation, record=ahead.identity)),), ())
     assert reconcile(after, Users(after), other, report, (), 0).gone == [record]

@@ -10,12 +10,12 @@ import re
 import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from flotilla.messages.machine_requests import PROMOTE, SEND_SNAPSHOT, VolumeTask
+from flotilla.messages.volume_calls import PromoteSnapshot, SendSnapshot
+from flotilla.messages.volumes import StoredSnapshot
 from flotilla.node import pool, snapshot_tasks, storage, volume_tasks
 from flotilla.node.storage import Marker, Storage
 
@@ -85,8 +85,8 @@ def test_the_machine_that_a_volume_has_left_takes_it_back_from_its_last_copy() -
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor(1) as threads:
         listener.settimeout(30)
         threads.submit(receive)
-        task = VolumeTask(SEND_SNAPSHOT, "shop", 0, "move", *listener.getsockname(), snapshot="1-a", final=True)
-        snapshot_tasks.send_snapshot(replace(task, volumes={"shop_data": 1}))
+        content = StoredSnapshot("shop", "", "1-a")
+        snapshot_tasks.send_snapshot(SendSnapshot(content, {"shop_data": 1}, *listener.getsockname(), "", token="move"))
     volume.remove()
-    snapshot_tasks.promote(VolumeTask(PROMOTE, "shop", token="failover", volumes={"shop_data": 3}, snapshot="1-a"))
+    snapshot_tasks.promote(PromoteSnapshot("shop", "failover", {"shop_data": 3}, snapshot="1-a"))
     assert (Storage("shop_data").folder / "rows").read_text() == "1 2"

@@ -23,7 +23,7 @@ from flotilla.etcd import Unreachable, op_delete, op_put
 from flotilla.fleetd.maintenance import os_updates, reboot
 from flotilla.fleetd.maintenance.os_updates import OsUpdates
 from flotilla.fleetd.maintenance.reboot import LOCK, OWN_DRAIN, Members, Rebooter, Situation, next_step
-from flotilla.messages.volumes import Volume
+from flotilla.messages.volumes import MoveKind, MoveState, Volume
 from flotilla.runtime.state_files import StateFiles
 from flotilla.store.keys import Keys
 from flotilla.store.model import Machine, encode_record
@@ -178,7 +178,9 @@ async def test_an_operators_drain_stays(rig: RebootRig) -> None:
 
 async def test_no_reboot_while_a_volume_is_leaving_the_machine(rig: RebootRig) -> None:
     key = rig.keys.volume("a", "data")
-    rig.server.txn([], [op_put(key, encode_record(Volume("data", "a", target="b")))], [])
+    rig.server.txn(
+        [], [op_put(key, encode_record(Volume("data", "a", move=MoveState.begin(MoveKind.DRAIN, "b", "t"))))], []
+    )
     assert await rig.steps("a", 2) == ["lock", "drain"]
     assert await rig.machines["a"].go_on() == ("wait", "data is moving to another machine")
     rig.server.txn([], [op_put(key, encode_record(Volume("data", "a")))], [])

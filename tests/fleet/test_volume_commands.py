@@ -60,7 +60,7 @@ def moving(shop: Shop, held: Task) -> Iterator[None]:
     wait("the task", SECONDS, lambda: held in cluster.tasks, pause=0.02)
     yield
     cluster.held.clear()
-    wait("the end of the move", SECONDS, lambda: not records(shop)["shop_data"].token, pause=0.05)
+    wait("the end of the move", SECONDS, lambda: not records(shop)["shop_data"].move, pause=0.05)
 
 
 def test_ls_says_where_volumes_are_and_what_would_be_lost(shop: Shop) -> None:
@@ -128,7 +128,7 @@ def test_all_volumes_of_a_unit_move_and_the_old_copies_go_at_their_time(
 
 
 def test_a_volume_is_not_forgotten_while_its_source_has_it_under_the_same_name(shop: Shop) -> None:
-    shop.cluster.failures["a", "discard", False] = "docker is busy"
+    shop.cluster.failures["a", "discard-move", False] = "docker is busy"
     shop.ok("volume", "move", "shop_data", "core-c")
     shop.ok("down")
     said = shop.refused("volume", "rm", "--yes", "shop_data")

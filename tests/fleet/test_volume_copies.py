@@ -23,7 +23,7 @@ from support import debian
 from support.wait import wait
 
 from flotilla.messages.errors import CtlError
-from flotilla.messages.machine_requests import COPY, DISCARD, RECEIVE, VolumeTask
+from flotilla.messages.volume_calls import CopyVolumes, DiscardMove, ReceiveVolumes, ServedVolume
 from flotilla.messages.volumes import old_copy_name
 from flotilla.node import inventory, pool, snapshot_tasks, storage, volume_tasks
 from flotilla.node.storage import Marker, Storage
@@ -105,8 +105,8 @@ def require_equal(source: Storage, copy: Path) -> None:
 
 
 @pytest.fixture
-def served(source: Storage, _rsync: None, tmp_path: Path) -> Iterator[VolumeTask]:
-    """The task that copies the source from a daemon with the product's settings."""
+def served(source: Storage, _rsync: None, tmp_path: Path) -> Iterator[ReceiveVolumes]:
+    """The call that copies the source from a daemon with the product's settings."""
     secrets = volume_tasks._private_file("source", "secrets", "flotilla:word\n")
     (tmp_path / "conf").write_text(volume_tasks._DAEMON.format(path=source.folder, peer="127.0.0.1", secrets=secrets))
     with socket.create_server(("127.0.0.1", 0)) as free:
@@ -120,13 +120,14 @@ def served(source: Storage, _rsync: None, tmp_path: Path) -> Iterator[VolumeTask
     with subprocess.Popen(["rsync", "--daemon", "--no-detach", *options], stdin=subprocess.DEVNULL) as daemon:
         try:
             wait("rsync", 60, listens, pause=0.02)
-            yield VolumeTask(RECEIVE, "target", 2, "t", "127.0.0.1", port, "word", since=int(time.time()) - 600)
+            volume = ServedVolume("target", port, since=int(time.time()) - 600)
+            yield ReceiveVolumes((volume,), {"target": 2}, "t", "127.0.0.1", "word")
         finally:
             daemon.kill()
 
 
 @pytest.mark.root
-def test_the_last_copy_of_a_move_is_equal_to_its_source(source: Storage, served: VolumeTask) -> None:
+def test_the_last_copy_of_a_move_is_equal_to_its_source(source: Storage, served: ReceiveVolumes) -> None:
     volume_tasks.receive(served)
     change(source.folder)
     volume_tasks.receive(replace(served, final=True))
@@ -148,7 +149,7 @@ def test_the_last_copy_for_a_standby_is_equal_to_its_source(
 def test_a_copy_over_an_interrupted_one_is_equal_to_its_source(source: Storage) -> None:
     shutil.copytree(source.folder, Storage("target").incoming().create(), dirs_exist_ok=True)
     change(source.folder)
-    volume_tasks.copy(VolumeTask(COPY, "target", 1, source="source"))
+    volume_tasks.copy(CopyVolumes({"target": "source"}))
     require_equal(source, Storage("target").folder)
 
 
@@ -158,7 +159,7 @@ def leave_free(patch: pytest.MonkeyPatch, size: int) -> None:
 
 @pytest.mark.root
 def test_a_move_without_room_for_a_changing_file_is_refused_before_the_pause(
-    source: Storage, served: VolumeTask, monkeypatch: pytest.MonkeyPatch
+    source: Storage, served: ReceiveVolumes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (source.folder / "large").write_bytes(random.Random(2).randbytes(2 * MIB))
     leave_free(monkeypatch, 2 * MIB)
@@ -173,12 +174,12 @@ def test_only_as_many_old_copies_make_room_as_help(
     for name in "ab":
         (Storage(name).create() / "rows").write_bytes(random.Random(3).randbytes(2 * MIB))
     leave_free(monkeypatch, MIB + MIB // 2)
-    task = VolumeTask(RECEIVE, "target", old_copies=("gone", "a", "b"))
+    old_copies = ("gone", "a", "b")
     if needed == 9:
         with pytest.raises(CtlError, match="make room"):
-            volume_tasks._make_room(tmp_path, needed * MIB, task)
+            volume_tasks._make_room(tmp_path, needed * MIB, "target", old_copies)
     else:
-        volume_tasks._make_room(tmp_path, needed * MIB, task)
+        volume_tasks._make_room(tmp_path, needed * MIB, "target", old_copies)
     assert "".join(name for name in "ab" if Storage(name).path) == left
 
 
@@ -190,8 +191,8 @@ def test_the_source_of_a_move_keeps_its_data_under_another_name(
     source.mark(Marker(1, token))
     leave_free(monkeypatch, free)
     for _leader in range(2):
-        report = volume_tasks.discard(VolumeTask(DISCARD, "source", 2, token, keep_as=name))
-        assert (report.name, report.exists, Storage("source").path) == (name, is_kept, None)
+        kept = volume_tasks.discard(DiscardMove("source", token, 2, keep_as=name))
+        assert (list(kept), Storage("source").path) == ([name] if is_kept else [], None)
     if is_kept:
         assert (describe(Storage(name).folder), Storage(name).marker()) == (before, None)
         assert inventory.list_unsaved([], [{"Name": name, "Mountpoint": "/v/old"}], ()) == []

@@ -42,7 +42,18 @@ from flotilla.messages.data_calls import FoundVolume, Inventory, StandbyReport
 from flotilla.messages.errors import CtlError
 from flotilla.messages.protection import RESTORE, OperationRequest, RestorePlan, SavedVolume
 from flotilla.messages.releases import Clone, Release
-from flotilla.messages.volumes import ASIDE, BACKUP, STANDBY, UNCHECKED, Marker, MovePlan, StoredSnapshot, Volume
+from flotilla.messages.volumes import (
+    ASIDE,
+    BACKUP,
+    STANDBY,
+    UNCHECKED,
+    Marker,
+    MoveKind,
+    MovePhase,
+    MovePlan,
+    StoredSnapshot,
+    Volume,
+)
 from flotilla.node.storage import Storage
 from flotilla.node.volume_tasks import confirm_marker, require_current
 from flotilla.plan.clones import plan_seed
@@ -233,7 +244,7 @@ class Histories(RuleBasedStateMachine):
             del self.snapshots[one.key]
             self.copies.pop(one.machine, None)
         rows = Statuses(self.image()).list_all()
-        busy = {one.volume.name for one in rows if one.volume.token}
+        busy = {one.volume.name for one in rows if one.volume.move}
         having = {(machine, name) for machine in self.world.machines for name in self.disks[machine].keys() - busy}
         assert having <= {one.volume.key for one in rows}
         for row in (one for one in rows if one.standby and one.standby.ready):
@@ -250,12 +261,12 @@ class Histories(RuleBasedStateMachine):
         for volume in self.list_shown()[:1]:
             event("a kill where a standby is shown")
             units = self.users().of([volume])
-            if not volume.origin:
+            if not (volume.move and volume.move.kind.uses_standby_copy):
                 self.kill(volume.machine)
                 assert self.fail_over(volume), "no failover is made"
             self.run()
             before = next(self.numbers)
-            self.go_on_moving_with(self.world.volumes[volume.key].token, fails=False)
+            self.go_on_moving_with(self.world.volumes[volume.key].move.token, fails=False)
             self.run()
             assert (all(map(self.world.where, units)), self.newest[volume.name][-1] > before) == (True, True)
 
@@ -270,7 +281,7 @@ class Histories(RuleBasedStateMachine):
 
     @rule()
     def save_etcd(self) -> None:
-        if all(one.used and not one.token for one in self.world.volumes.values()):
+        if all(one.used and not one.move for one in self.world.volumes.values()):
             world = self.world
             records = (world.units, world.targets, world.assigns, world.volumes, self.snapshots, self.found)
             self.etcd = (self.current, *map(dict, records))
@@ -280,7 +291,7 @@ class Histories(RuleBasedStateMachine):
     def restore_etcd(self) -> None:
         """As the playbook does it: with all machines, which then say what they have."""
         world = self.world
-        self.end_moves([one for one in world.volumes.values() if one.token])
+        self.end_moves([one for one in world.volumes.values() if one.move])
         for machine in self.disks:
             self.come_back(machine)
         self.pass_a_minute()
@@ -365,7 +376,7 @@ class Histories(RuleBasedStateMachine):
         if machine in self.world.machines:
             self.world.lose(machine)
             self.end_moves(
-                [one for one in self.world.volumes.values() if one.target and machine in (one.machine, one.target)]
+                [one for one in self.world.volumes.values() if one.move and machine in (one.machine, one.move.target)]
             )
 
     def fail_over(self, volume: Volume) -> bool:
@@ -373,7 +384,7 @@ class Histories(RuleBasedStateMachine):
         own = (users := Users(image := self.image())).protection(volume)
         with contextlib.suppress(RefusedError):
             if own and may_fail_over(own, users, image):
-                self.begin(users.plan_move(own.volumes[0], "", STANDBY), STANDBY)
+                self.begin(users.plan_move(own.volumes[0], "", from_standby=True), MoveKind.FAULT_FAILOVER)
                 return True
         return False
 
@@ -394,7 +405,7 @@ class Histories(RuleBasedStateMachine):
     def copy_and_back_up(self) -> None:
         users = Users(image := self.image())
         usable = [one for one in image.volumes.values() if not image.is_gone(one.machine) and self.is_current(one)]
-        rows = {one.key: self.disks[one.machine].get(one.name, Stored()).rows for one in usable if not one.token}
+        rows = {one.key: self.disks[one.machine].get(one.name, Stored()).rows for one in usable if not one.move}
         if (data := users.list_data("shop")) and all(one.key in rows for one in data):
             self.backup = [(SavedVolume(one.name, one.machine, one.id), rows[one.key]) for one in data]
         for own in users.protected.values():
@@ -416,9 +427,9 @@ class Histories(RuleBasedStateMachine):
     def recovered(self, volume: Volume) -> Rows:
         """The data with which a failover goes on: all rows up to its copy."""
         event("a failover")
-        rows, newest = self.copies[volume.target][1].get(volume.name, ()), self.newest.get(volume.name, ())
+        rows, newest = self.copies[volume.move.target][1].get(volume.name, ()), self.newest.get(volume.name, ())
         assert rows == newest[: len(rows)], f"the standby copy has other data than {volume.name}"
-        assert volume.name in self.copies[volume.target][1] or not volume.used, f"{volume.name} starts empty"
+        assert volume.name in self.copies[volume.move.target][1] or not volume.used, f"{volume.name} starts empty"
         return rows
 
     @rule(machine=machines)
@@ -434,11 +445,11 @@ class Histories(RuleBasedStateMachine):
             self.drained.add(machine)
             self.world.machines[machine] = Machine(machine, draining=True)
 
-    def begin(self, plan: MovePlan, origin: str = "") -> None:
-        for name in plan.units if origin == STANDBY else ():
+    def begin(self, plan: MovePlan, kind: MoveKind = MoveKind.REQUESTED) -> None:
+        for name in plan.units if kind.uses_standby_copy else ():
             if told := self.world.assigns.get((plan.volumes[0].machine, name)):
                 assert requirements(name, told.options).on_partition == "stop", f"{name} may still be writing"
-        self.world.volumes |= {one.key: one for one in moving(plan, bool(origin), origin)}
+        self.world.volumes |= {one.key: one for one in moving(plan, kind)}
 
     def end_moves(self, volumes: list[Volume]) -> None:
         self.world.volumes |= {one.key: replace(one, leftovers={}) for one in aborted(volumes, "it was cut")}
@@ -449,22 +460,24 @@ class Histories(RuleBasedStateMachine):
         with contextlib.suppress(RefusedError):
             self.begin(self.users().plan_move(self.volume(which), to))
 
-    @precondition(lambda self: any(one.token for one in self.world.volumes.values()))
+    @precondition(lambda self: any(one.move for one in self.world.volumes.values()))
     @rule(fails=st.sampled_from([False, False, True]))
     def go_on_moving(self, fails: bool) -> None:
-        token = next(one.token for _key, one in sorted(self.world.volumes.items()) if one.token)
+        token = next(one.move.token for _key, one in sorted(self.world.volumes.items()) if one.move)
         self.go_on_moving_with(token, fails)
 
     def go_on_moving_with(self, token: str, fails: bool) -> None:
-        group = [one for one in self.world.volumes.values() if one.token == token]
-        users, source, target = self.users(), group[0].machine, group[0].target
+        group = [one for one in self.world.volumes.values() if one.is_in_move(token)]
+        users, source, target = self.users(), group[0].machine, group[0].move.target
         has_grown = any(other not in group for one in group for other in users.group(one))
-        origin = group[0].origin
+        origin = group[0].move.kind.uses_standby_copy
         has_data = target in self.copies if origin else all(map(self.is_current, group))
         if fails or has_grown or not has_data or any((target, one.name) in self.world.volumes for one in group):
             self.end_moves(group)
-        elif not group[0].stopped:
-            self.world.volumes |= {one.key: replace(one, stopped=True) for one in group}
+        elif not group[0].is_stopped:
+            self.world.volumes |= {
+                one.key: replace(one, move=replace(one.move, phase=MovePhase.STOPPED)) for one in group
+            }
         else:
             told = [name for name in users.of(group) if (source, name) in self.world.assigns]
             assert not told or source not in self.world.machines
@@ -485,7 +498,7 @@ class Histories(RuleBasedStateMachine):
         """Caution must not be the only reason: once all machines are back and no move is on, all units run."""
         for machine in self.disks:
             self.come_back(machine)
-        self.end_moves([one for one in self.world.volumes.values() if one.token])
+        self.end_moves([one for one in self.world.volumes.values() if one.move])
         self.run()
         waiting = {name: self.world.why(name) for name, unit in self.world.units.items() if unit.desired != "inactive"}
         assert not any(waiting.values()), waiting

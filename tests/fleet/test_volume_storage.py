@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from flotilla.messages.errors import CtlError
-from flotilla.messages.machine_requests import VolumeTask
+from flotilla.messages.volume_calls import CheckVolumes, DiscardMove, KeepAside
 from flotilla.messages.volumes import Marker, Volume
 from flotilla.node import pool, storage, volume_tasks
 from flotilla.node.storage import Storage
@@ -31,9 +31,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def refusal(folder: Path, generation: int = 2) -> str:
     try:
-        volume_tasks.check(
-            VolumeTask("check", str(folder), generation, record=Volume(str(folder), "a", generation=generation))
-        )
+        volume_tasks.check(CheckVolumes((Volume(str(folder), "a", generation=generation),)))
     except CtlError as error:
         return str(error)
     return ""
@@ -82,7 +80,7 @@ def test_only_a_folder_that_the_move_has_made_is_discarded(folder: Path, marker:
     folder.mkdir()
     if marker:
         Storage(str(folder)).mark(marker)
-    volume_tasks.discard(VolumeTask("discard", str(folder), 2, "t"))
+    volume_tasks.discard(DiscardMove(str(folder), "t", 2))
     assert folder.exists() is stays
 
 
@@ -118,8 +116,8 @@ def test_an_earlier_state_of_etcd_takes_no_move_back_whose_data_have_been_used(f
     (folder / "file").touch()
     Storage(str(folder)).mark(Marker(2, "t"))
     assert refusal(folder) == ""
-    volume_tasks.discard(VolumeTask("discard", str(folder), 1, "t"))
-    volume_tasks.keep_aside(VolumeTask("keep-aside", str(folder), 1, "aside-1"))
+    volume_tasks.discard(DiscardMove(str(folder), "t", 1))
+    volume_tasks.keep_aside(KeepAside(str(folder), 1, "aside-1"))
     assert (refusal(folder, 1), refusal(folder), os.listdir(folder)) == ("", "", ["file"])
 
 
@@ -127,7 +125,7 @@ def test_an_earlier_state_of_etcd_starts_nothing_on_a_folder_that_has_moved_away
     folder.mkdir()
     (folder / "file").touch()
     Storage(str(folder)).mark(Marker(1, "t"))
-    volume_tasks.discard(VolumeTask("discard", str(folder), 2, "t"))
+    volume_tasks.discard(DiscardMove(str(folder), "t", 2))
     assert ("older" in refusal(folder, 1), os.listdir(folder)) == (True, ["file"])
 
 

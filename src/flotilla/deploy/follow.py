@@ -216,7 +216,7 @@ def _await_copy(cluster: Cluster, application: str, note: Callable[[str], None])
         own = [one for one in cluster.volume_statuses() if one.volume.application == application and one.standby]
         own = [one for one in own if one.units]
         copies = [one.standby for one in own if one.standby]
-        if all(one.settled and not one.late for one in copies) and not any(one.volume.target for one in own):
+        if all(one.settled and not one.late for one in copies) and not any(one.volume.move for one in own):
             for problem in {text for one in copies for text in (one.error, one.warning) if text}:
                 note(f"warning: {application}: {problem}")
             return {name for one in own if one.present for name in one.units}

@@ -16,9 +16,10 @@ from typing import Any
 
 from ..client.applications import Cluster
 from ..messages.errors import CtlError, UnreachableError
-from ..messages.machine_calls import RemoveContainers, RestoreContainers, RunVolumeTasks, StopContainers
-from ..messages.machine_requests import COPY, Call, MachineRequest, VolumeTask
+from ..messages.machine_calls import RemoveContainers, RestoreContainers, StopContainers
+from ..messages.machine_requests import Call, MachineRequest
 from ..messages.releases import ROLLED_BACK
+from ..messages.volume_calls import CopyVolumes
 from ..plan.takeover import Takeover
 from .errors import RefusedError, ReleaseFailedError
 
@@ -36,9 +37,9 @@ def taking_over(cluster: Cluster, takeover: Takeover) -> Iterator[None]:
     Raises CtlError. When the outcome of the release is not known, they stay stopped: it may be using their volumes.
     """
     token = os.urandom(8).hex()
-    tasks = tuple(VolumeTask(COPY, name, 1, token, source=source) for source, name in takeover.copies)
+    copy = CopyVolumes({name: source for source, name in takeover.copies}, token=token)
     try:
-        if why := _ask(cluster, takeover, StopContainers(takeover.containers), RunVolumeTasks(tasks)):
+        if why := _ask(cluster, takeover, StopContainers(takeover.containers), copy):
             raise CtlError(f"{takeover.host}: {why}")
     except (CtlError, KeyboardInterrupt) as error:
         raise CtlError(f"{str(error) or 'Interrupted.'}\n{_bring_back(cluster, takeover, error)}") from None

@@ -3,7 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The calls that a machine answers, each with its arguments, result and time-out; and their form in JSON.
 
-To add one, write its class here or in :mod:`.data_calls`, and its function in ``node/machine_request.py``.
+To add one, write its class here, in :mod:`.data_calls` or in :mod:`.volume_calls`, and its function in
+``node/machine_request.py``.
 """
 
 from __future__ import annotations
@@ -16,20 +17,11 @@ from typing import Any, get_args
 from ..common import codec
 from ..common.network import NO_REPORT, NetworkReport
 from ..common.unit.faults import DISK, ENGINE, NETWORK
-from . import data_calls
+from . import data_calls, volume_calls
 from .connections import Attempt, Firewall, Result
 from .machine_requests import (
-    CHECK,
-    COPY,
-    COPY_SECONDS,
-    ENTER_POOL,
-    INSPECT,
     LOOK_SECONDS,
-    MARK,
     QUICK_SECONDS,
-    RECEIVE,
-    RECEIVE_SNAPSHOT,
-    SEND_SNAPSHOT,
     SLOW_SECONDS,
     Call,
     ForeignContainer,
@@ -40,8 +32,6 @@ from .machine_requests import (
     MachineReport,
     MachineReports,
     MachineRequest,
-    VolumeReport,
-    VolumeTask,
 )
 
 _NOTHING: Mapping[str, Any] = MappingProxyType({})
@@ -313,31 +303,10 @@ class RemoveVolume(Call[None]):
     volume: str
 
 
-@dataclass(frozen=True)
-class RunVolumeTasks(Call[tuple[VolumeReport, ...]]):
-    """Carry out tasks in their order, up to the first that fails, and report on each that is done."""
-
-    name = "run-volume-tasks"
-    empty = ()
-
-    tasks: tuple[VolumeTask, ...]
-
-    @property
-    def seconds(self) -> int:
-        actions = {task.action for task in self.tasks}
-        if actions & {RECEIVE, COPY, ENTER_POOL, SEND_SNAPSHOT, RECEIVE_SNAPSHOT}:
-            return COPY_SECONDS
-        return SLOW_SECONDS if actions - {INSPECT, MARK, CHECK} else LOOK_SECONDS
-
-    @property
-    def blocking_faults(self) -> tuple[str, ...]:
-        # volumes that have snapshots are sent without the engine
-        sends = (one.action == SEND_SNAPSHOT or (one.action == ENTER_POOL and not one.final) for one in self.tasks)
-        return () if all(sends) else (ENGINE,)
-
-
 CALLS: Mapping[str, type[Call[Any]]] = {
-    kind.name: kind for kind in Call.__subclasses__() if kind.__module__ in (__name__, data_calls.__name__)
+    kind.name: kind
+    for kind in Call.__subclasses__()
+    if kind.__module__ in (__name__, data_calls.__name__, volume_calls.__name__)
 }
 
 

@@ -16,7 +16,6 @@ from dataclasses import dataclass, field, replace
 from typing import Any, ClassVar, Generic, TypeVar, cast
 
 from ..common.unit.faults import ENGINE
-from .volumes import StoredSnapshot, Volume
 
 R = TypeVar("R")
 R_co = TypeVar("R_co", covariant=True)
@@ -56,76 +55,6 @@ class ImageDelivery:
     port: int
     fingerprint: str
     token: str = field(repr=False)
-
-
-INSPECT, MARK, CHECK, SERVE, RECEIVE = "inspect", "mark", "check", "serve", "receive"
-COPY, DISCARD, KEEP_ASIDE, RUN_COMMAND = "copy", "discard", "keep-aside", "run-command"
-#: These are about all volumes of the application that the task names.
-ENTER_POOL, SEND_SNAPSHOT, RECEIVE_SNAPSHOT = "enter-pool", "send-snapshot", "receive-snapshot"
-PROMOTE, DROP_SNAPSHOTS = "promote", "drop-snapshots"
-
-
-@dataclass(frozen=True)
-class VolumeTask:
-    """What a machine is to do with a volume or folder.
-
-    ``node/volume_tasks.py`` and ``node/snapshot_tasks.py`` describe each ``action``.
-
-    :ivar generation: that of its record
-    :ivar token: of the move or the copy that the task is part of
-    :ivar peer: the other machine's address in the cluster's network
-    :ivar port: at which that machine serves the volume
-    :ivar final: whether this is the last copy of a move, made while nothing uses the volume
-    :ivar size: bytes that it has on the other machine
-    :ivar since: when, by that machine's clock, the first copy began, in seconds since the epoch
-    :ivar source: the volume or folder to copy on the machine itself
-    :ivar units: that use it
-    :ivar record: what the cluster knows of it, for its marker
-    :ivar content: what the cluster knows of the snapshot, which both machines keep beside it
-    :ivar volumes: the application's, each with its generation; 0 for one that nothing has used yet
-    :ivar snapshot: the name of the one to send, receive or promote
-    :ivar keep: names of older snapshots that have to stay
-    :ivar command: for a shell in the container of the unit that the task names, as a JSON string
-    :ivar keep_as: the name under which the source of a move keeps its old copy
-    :ivar old_copies: those of earlier moves that the machine may remove to make room, the oldest first
-    """
-
-    action: str
-    name: str
-    generation: int = 0
-    token: str = ""
-    peer: str = ""
-    port: int = 0
-    password: str = field(default="", repr=False)
-    final: bool = False
-    size: int = 0
-    since: int = 0
-    source: str = ""
-    units: tuple[str, ...] = ()
-    record: Volume | None = None
-    content: StoredSnapshot | None = None
-    volumes: Mapping[str, int] = field(default_factory=dict)
-    snapshot: str = ""
-    keep: tuple[str, ...] = ()
-    command: str = ""
-    keep_as: str = ""
-    old_copies: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True)
-class VolumeReport:
-    """The answer to a :class:`VolumeTask`, with the fields that the next task needs.
-
-    :ivar writers: names of the running containers that have mounted it writable
-    """
-
-    name: str
-    exists: bool = False
-    empty: bool = True
-    size: int = 0
-    writers: tuple[str, ...] = ()
-    port: int = 0
-    since: int = 0
 
 
 @dataclass(frozen=True)

@@ -71,7 +71,7 @@ def describe(status: VolumeStatus) -> dict[str, Any]:
         "units": list(status.units),
         "last_backup": format_iso_time(status.backup),
         "backup_verified": format_iso_time(verified.get(BACKUP, 0)),
-        "moving_to": volume.target,
+        "moving_to": volume.move.target if volume.move else "",
         "standby": standby.host if standby.ready else "",
         "last_standby_copy": format_iso_time(standby.time),
         "standby_verified": format_iso_time(verified.get(STANDBY, 0)),
@@ -99,10 +99,10 @@ def follow(
         status = statuses.get(first.key)
         if status is None and (plan.target, first.name) in statuses:
             return
-        if status is None or status.volume.token != first.token:
+        if status is None or not (first.move and status.volume.is_in_move(first.move.token)):
             why = f"stays on {status.host}: {status.volume.error}" if status else "was removed meanwhile"
             raise CtlError(f"{first.name} {why}")
-        if status.volume.stopped and not has_stopped:
+        if status.volume.is_stopped and not has_stopped:
             has_stopped = True
             on_stop()
         pause()

@@ -14,6 +14,7 @@ import re
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from enum import StrEnum
 from typing import NamedTuple
 
 from ..common.unit.records import CANNOT
@@ -48,6 +49,60 @@ ORPHANED = "orphaned"
 UNCHECKED = "has not been checked yet"
 
 
+class MoveKind(StrEnum):
+    """Why volumes move."""
+
+    REQUESTED = "requested"
+    DRAIN = "drain"
+    """If it fails, the units run on where they are, and the drain fails."""
+    SWITCHOVER = "switchover"
+    """To the standby, before a planned reboot."""
+    SHUTDOWN = "shutdown"
+    """To the standby, with a last copy from a machine that is shutting down."""
+    POOL = "pool"
+    """Within their machine, into the file system with snapshots."""
+    FAULT = "fault"
+    """To the standby, with a last copy from a machine that has a fault."""
+    FAULT_FAILOVER = "fault-failover"
+    """To the standby copy as it is: their machine is present, and has a fault that allows no last copy."""
+    FAILOVER = "failover"
+    """To the standby copy as it is, as their machine is gone. It ends if that machine returns in time."""
+
+    @property
+    def uses_standby_copy(self) -> bool:
+        """Whether nothing is copied from the volumes' machine, so that their last changes are lost."""
+        return self in (MoveKind.FAULT_FAILOVER, MoveKind.FAILOVER)
+
+
+class MovePhase(StrEnum):
+    """How far a move has got. When it ends, the record has no move, and is that of the target or of the source."""
+
+    PREPARING = "preparing"
+    """The units keep their place while the first copies are made, or while a failover awaits the fence."""
+    STOPPED = "stopped"
+    """The units have to stop, and none may start."""
+
+
+@dataclass(frozen=True)
+class MoveState:
+    """A move that is under way. All volumes that move together have the same.
+
+    :ivar target: the id of the machine that they are moving to
+    :ivar token: names the move, also on the machines' disks
+    """
+
+    kind: MoveKind
+    phase: MovePhase
+    target: str
+    token: str
+
+    @classmethod
+    def begin(cls, kind: MoveKind, target: str, token: str) -> MoveState:
+        """Return a move in the first phase of its kind."""
+        is_prepared = kind in (MoveKind.REQUESTED, MoveKind.DRAIN, MoveKind.SWITCHOVER, MoveKind.FAILOVER)
+        return cls(kind, MovePhase.PREPARING if is_prepared else MovePhase.STOPPED, target, token)
+
+
 @dataclass(frozen=True)
 class Volume:
     """The record of data on one machine.
@@ -57,13 +112,10 @@ class Volume:
     :ivar used: whether the machine has confirmed that it exists; from then on nothing starts without it
     :ivar size: bytes on the disk when it was last measured
     :ivar previous: ids of the machines that it was on before
-    :ivar target: the id of the machine that it is moving to, or ""
-    :ivar token: names that move, also on the machines' disks
-    :ivar stopped: whether that move has made its first copy, so that the units which use it have to stop
+    :ivar move: the one that is under way
     :ivar error: why its last move failed
-    :ivar for_drain: whether a drain has begun that move; if it fails, the units run on and the drain fails
+    :ivar fails_drain: whether a drain had begun that move, so that the units run on and the drain fails
     :ivar leftovers: ids of the machines that may still have a copy from a move, each with that move's token
-    :ivar origin: STANDBY if that move is a failover, and does not copy it from its machine
     :ivar loss: what its last failover has lost, for a day
     :ivar loss_time: when that was, in seconds since the epoch
     :ivar kept_until: for the old copy that a move has left, when it is removed, in seconds since the epoch; else 0
@@ -85,15 +137,12 @@ class Volume:
     used: bool = False
     size: int = 0
     previous: tuple[str, ...] = ()
-    target: str = ""
-    token: str = ""
-    stopped: bool = False
+    move: MoveState | None = None
     error: str = ""
     leftovers: Mapping[str, str] = field(default_factory=dict)
-    origin: str = ""
     loss: str = ""
     loss_time: int = 0
-    for_drain: bool = False
+    fails_drain: bool = False
     kept_until: int = 0
     id: str = ""
     missing: bool = False
@@ -107,6 +156,14 @@ class Volume:
     @property
     def key(self) -> tuple[str, str]:
         return self.machine, self.name
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether a move keeps its units from running."""
+        return self.move is not None and self.move.phase is MovePhase.STOPPED
+
+    def is_in_move(self, token: str) -> bool:
+        return self.move is not None and self.move.token == token
 
     @property
     def identity(self) -> Volume:

@@ -23,8 +23,9 @@ from ..client.session import Session, out
 from ..common import codec
 from ..messages import data_calls as data
 from ..messages import machine_calls as calls
+from ..messages import volume_calls as volumes
 from ..messages.errors import CtlError
-from ..messages.machine_requests import Call, Image, MachineReport, MachineRequest, VolumeReport
+from ..messages.machine_requests import Call, Image, MachineReport, MachineRequest
 from ..messages.volumes import UNRECORDED, is_folder
 from . import supervisor
 from .foreign_containers import describe_foreign
@@ -177,21 +178,6 @@ def _remove_containers(context: Context, call: calls.RemoveContainers) -> None:
             output("docker", "rm", "--", *names)
 
 
-def _run_volume_tasks(context: Context, call: calls.RunVolumeTasks) -> tuple[VolumeReport, ...]:
-    from . import snapshot_tasks, volume_tasks
-
-    actions = {**volume_tasks.ACTIONS, **snapshot_tasks.ACTIONS}
-    reports: list[VolumeReport] = []
-    try:
-        for task in call.tasks:
-            if task.action not in actions:
-                raise CtlError(f"does not know how to {task.action} a volume: run site.yml")
-            reports.append(actions[task.action](task))
-    except (CtlError, OSError, ValueError) as error:
-        context.errors.append(str(error))
-    return tuple(reports)
-
-
 def _attempt(context: Context, call: Call[Any], function: Callable[..., object], *first: object) -> object:
     """Return what a function makes of a call; its empty result after an error, of its own or of an earlier call."""
     try:
@@ -199,6 +185,36 @@ def _attempt(context: Context, call: Call[Any], function: Callable[..., object],
     except (CtlError, OSError, ValueError) as error:
         context.errors.append(str(error))
         return call.empty
+
+
+def _work_on_volumes(context: Context, call: Call[Any]) -> object:
+    from . import volume_tasks
+
+    functions: _Functions = {
+        volumes.InspectVolume: volume_tasks.inspect,
+        volumes.MarkVolumes: volume_tasks.mark,
+        volumes.CheckVolumes: volume_tasks.check,
+        volumes.RunCommand: volume_tasks.run_command,
+        volumes.ServeVolumes: volume_tasks.serve,
+        volumes.ReceiveVolumes: volume_tasks.receive,
+        volumes.CopyVolumes: volume_tasks.copy,
+        volumes.DiscardMove: volume_tasks.discard,
+        volumes.KeepAside: volume_tasks.keep_aside,
+    }
+    return _attempt(context, call, functions[type(call)])
+
+
+def _work_on_snapshots(context: Context, call: Call[Any]) -> object:
+    from . import snapshot_tasks
+
+    functions: _Functions = {
+        volumes.EnterPool: snapshot_tasks.enter_pool,
+        volumes.SendSnapshot: snapshot_tasks.send_snapshot,
+        volumes.ReceiveSnapshot: snapshot_tasks.receive_snapshot,
+        volumes.PromoteSnapshot: snapshot_tasks.promote,
+        volumes.DropSnapshots: snapshot_tasks.drop_snapshots,
+    }
+    return _attempt(context, call, functions[type(call)])
 
 
 def _look_at_data(context: Context, call: Call[Any]) -> object:
@@ -293,7 +309,11 @@ HANDLERS: Mapping[type[Call[Any]], Callable[[Context, Any], object]] = {
     calls.RestoreContainers: _restore_containers,
     calls.RemoveContainers: _remove_containers,
     calls.RemoveVolume: _remove_volume,
-    calls.RunVolumeTasks: _run_volume_tasks,
+    **dict.fromkeys((volumes.InspectVolume, volumes.MarkVolumes, volumes.CheckVolumes), _work_on_volumes),
+    **dict.fromkeys((volumes.RunCommand, volumes.ServeVolumes, volumes.ReceiveVolumes), _work_on_volumes),
+    **dict.fromkeys((volumes.CopyVolumes, volumes.DiscardMove, volumes.KeepAside), _work_on_volumes),
+    **dict.fromkeys((volumes.EnterPool, volumes.SendSnapshot, volumes.ReceiveSnapshot), _work_on_snapshots),
+    **dict.fromkeys((volumes.PromoteSnapshot, volumes.DropSnapshots), _work_on_snapshots),
     **dict.fromkeys((data.ListData, data.CheckStandbys, data.HashSnapshot), _look_at_data),
     **dict.fromkeys((data.ListBackups, data.SaveVolumes, data.CommitBackup, data.CheckRepository), _use_repository),
     **dict.fromkeys((data.StageVolumes, data.InstallVolumes, data.DiscardStaged), _fill_volumes),

@@ -2,11 +2,11 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What a machine does with the snapshots of an application's volumes: a function for each action of a ``VolumeTask``.
+"""What a machine does with the snapshots of an application's volumes: see ``messages/volume_calls.py``.
 
-The task's ``name`` is that of the application. A copy is ``send_snapshot`` and ``receive_snapshot`` at the same time.
-After a message of JSON in each direction their connection, through the cluster's network, is that of btrfs's own
-commands. Each action may be repeated, as by the next leader.
+A copy is ``send_snapshot`` and ``receive_snapshot`` at the same time. After a message of JSON in each direction their
+connection, through the cluster's network, is that of btrfs's own commands. Each call may be repeated, as by the next
+leader.
 """
 
 from __future__ import annotations
@@ -22,15 +22,13 @@ import socket
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Iterable
-from dataclasses import replace
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-from ..messages import machine_requests as requests
+from ..messages import volume_calls as calls
 from ..messages.errors import CtlError
-from ..messages.machine_requests import VolumeReport, VolumeTask
-from ..messages.volumes import Marker, StoredSnapshot, Volume, format_aside_label, is_folder, size_text
+from ..messages.volumes import Marker, Volume, format_aside_label, is_folder, size_text
 from . import pool, volume_tasks
 from .programs import mesh_address, output, reason, run
 from .storage import Storage, StorageWithoutEngine
@@ -52,15 +50,15 @@ def _alone(application: str, create: bool = True) -> contextlib.AbstractContextM
     return volume_tasks.supersede(f"snapshots of {application}")
 
 
-def _current(task: VolumeTask) -> list[Storage]:
-    """Return the task's volumes that exist. None may have lost its data: its good copy would be replaced."""
+def _current(application: str, generations: Mapping[str, int]) -> list[Storage]:
+    """Return those of these volumes that exist. None may have lost its data: its good copy would be replaced."""
     kind = StorageWithoutEngine if has_engine_fault() else Storage
-    found = [kind(name) for name in task.volumes]
+    found = [kind(name) for name in generations]
     for storage in found:
         if is_folder(storage.name) or not storage.is_plain:
             raise CtlError(f"{storage.name} is no plain volume, and can have no snapshots: use one in its place")
-        if generation := task.volumes[storage.name]:
-            volume_tasks.require_current(storage, generation, task.name)
+        if generation := generations[storage.name]:
+            volume_tasks.require_current(storage, generation, application)
         if storage.subvolume:  # the disk may have been full when it entered the pool
             storage.note_entry()
     return [one for one in found if one.path is not None]
@@ -82,25 +80,21 @@ def _copy_into(storage: Storage, subvolume: Path, final: bool) -> None:
         pool.require_room(subvolume, volume_tasks.expect_changes(copy, since))
 
 
-def enter_pool(task: VolumeTask) -> VolumeReport:
-    """Copy the volumes that are not in the application's subvolume there; the ``final`` copy takes their place.
-
-    The report's ``exists`` tells whether all of them are there.
-    """
-    with _alone(task.name), contextlib.ExitStack() as locks:
-        storages, folder = _current(task), pool.folder_of(task.name)
+def enter_pool(call: calls.EnterPool) -> bool:
+    with _alone(call.application), contextlib.ExitStack() as locks:
+        storages, folder = _current(call.application, call.generations), pool.folder_of(call.application)
         own = (one.subvolume for one in storages if one.subvolume and one.subvolume.parent == folder)
         subvolume = next(own, folder / _INCOMING)
         if not (outside := [one for one in storages if one.subvolume != subvolume]):
-            return VolumeReport(task.name, exists=True)
+            return True
         if not subvolume.exists():
             output("btrfs", "--quiet", "subvolume", "create", str(subvolume))
-        for storage in outside if task.final else ():
+        for storage in outside if call.final else ():
             # this goes on when the move is cancelled, and its units must not start on folders that are about to go
             locks.enter_context(volume_tasks.locked(storage.name))
         for storage in outside:
-            _copy_into(storage, subvolume, task.final)
-        if task.final:
+            _copy_into(storage, subvolume, call.final)
+        if call.final:
             if subvolume.name == _INCOMING:
                 subvolume = subvolume.rename(folder / f"live-{secrets.token_hex(8)}")
             for storage in outside:
@@ -111,7 +105,7 @@ def enter_pool(task: VolumeTask) -> VolumeReport:
                 (subvolume / f".{storage.name}").rename(place)
                 output("sync", "--file-system", str(place))
                 storage.link(place)
-    return VolumeReport(task.name, exists=task.final)
+    return call.final
 
 
 def _say(connection: socket.socket, **message: object) -> None:
@@ -163,20 +157,17 @@ def _await_stream(process: subprocess.Popen[str], is_bounded: bool) -> str:
                 pool.require_room(pool.POOL)
 
 
-def _prune(task: VolumeTask, spare_newest: bool = False) -> list[str]:
-    """Remove the snapshots before the task's that the cluster has no record of, and return the others."""
-    found, number = pool.snapshots(task.name), task.snapshot.partition("-")[0]
-    kept = (*task.keep, *found[-1:] * spare_newest)
+def _prune(call: calls.SendSnapshot | calls.ReceiveSnapshot, spare_newest: bool = False) -> list[str]:
+    """Remove the snapshots before the call's that the cluster has no record of, and return the others."""
+    application = call.content.application
+    found, number = pool.snapshots(application), call.content.name.partition("-")[0]
+    kept = (*call.keep, *found[-1:] * spare_newest)
     gone = [name for name in found if name not in kept and name.partition("-")[0] <= number]
     for name in gone:
-        pool.delete(pool.snapshot_path(task.name, name))
-    if not task.final:
+        pool.delete(pool.snapshot_path(application, name))
+    if not call.final:
         pool.reclaim()
     return [name for name in found if name not in gone]
-
-
-def _describe(task: VolumeTask, folders: dict[str, str]) -> pool.Snapshot:
-    return pool.Snapshot(replace(task.content or StoredSnapshot(task.name, ""), name=task.snapshot), folders)
 
 
 def _require_room_there(room: int, size: int) -> None:
@@ -187,146 +178,134 @@ def _require_room_there(room: int, size: int) -> None:
         )
 
 
-def _connect(task: VolumeTask) -> socket.socket:
+def _connect(call: calls.SendSnapshot) -> socket.socket:
     end = time.monotonic() + PATIENCE
     while True:
         try:
-            return socket.create_connection((task.peer, task.port), PATIENCE, (mesh_address(), 0))
-        except ConnectionRefusedError:  # it has got its task at the same time
+            return socket.create_connection((call.peer, call.port), PATIENCE, (mesh_address(), 0))
+        except ConnectionRefusedError:  # it has got its call at the same time
             if time.monotonic() > end:
                 raise
             time.sleep(0.05)
 
 
-def send_snapshot(task: VolumeTask) -> VolumeReport:
-    """Make a snapshot, and send what the other machine lacks of it. For the ``final`` one nothing may write."""
-    with _alone(task.name, create=False) as lock:
-        storages, path = _current(task), pool.snapshot_path(task.name, task.snapshot)
+def send_snapshot(call: calls.SendSnapshot) -> None:
+    application = call.content.application
+    with _alone(application, create=False) as lock:
+        storages, path = _current(application, call.generations), pool.snapshot_path(application, call.content.name)
         subvolumes = {one.subvolume for one in storages}
         if len(subvolumes) != 1 or None in subvolumes:
             raise CtlError("its volumes are not in one subvolume of the pool yet")
-        for storage in storages if task.final else ():
-            volume_tasks.hand_over(storage, task.volumes[storage.name], task.token)
-        own = _prune(task)
+        for storage in storages if call.final else ():
+            volume_tasks.hand_over(storage, call.generations[storage.name], call.token)
+        own = _prune(call)
         output("btrfs", "--quiet", "subvolume", "snapshot", "-r", str(subvolumes.pop()), str(path))
         folders = {one.name: one.folder.name for one in storages}
-        _describe(task, folders).write()
-        if task.final:  # this machine is the standby from then on
+        pool.Snapshot(call.content, folders).write()
+        if call.final:  # this machine is the standby from then on
             output("sync", str(path.with_suffix(".json")), str(path.parent))
-        with _connect(task) as connection:
-            _say(connection, password=task.password, folders=folders, zstd=bool(shutil.which("zstd")))
+        with _connect(call) as connection:
+            _say(connection, password=call.password, folders=folders, zstd=bool(shutil.which("zstd")))
             theirs = _hear(connection)
             parent = max(set(own).intersection(theirs["snapshots"]), default="")
-            options = ("-p", str(pool.snapshot_path(task.name, parent))) if parent else ()
+            options = ("-p", str(pool.snapshot_path(application, parent))) if parent else ()
             changes: Iterable[tuple[str, int, int]] = pool.list_changes(Path(options[1]), path) if options else ()
-            if not task.final:  # that one is small, and services wait for it
+            if not call.final:  # that one is small, and services wait for it
                 changes = list(changes)
                 size = sum(one[2] for one in changes)
                 if not parent or size > theirs["room"]:  # holes count among the changes
                     _require_room_there(theirs["room"], min(size or 2**63, sum(one.size() for one in storages)))
             threading.Thread(target=pool.prefetch, args=(changes,), daemon=True).start()
             _stream(connection, lock, theirs.get("zstd", False), "send", *options, str(path))
-    return VolumeReport(task.name, exists=True)
 
 
-def _accept(task: VolumeTask) -> tuple[socket.socket, dict[str, Any]]:
+def _accept(call: calls.ReceiveSnapshot) -> tuple[socket.socket, dict[str, Any]]:
     """Return the connection of the one machine that knows the password, with what it has said."""
     if not (address := mesh_address()):
         raise CtlError("is not in the cluster's network: run site.yml")
-    with socket.create_server((address, task.port)) as listener:
+    with socket.create_server((address, call.port)) as listener:
         listener.settimeout(PATIENCE)
         while True:
             connection, (peer, _port) = listener.accept()
             connection.settimeout(5)
-            # it may be that of an earlier task
+            # it may be that of an earlier call
             with contextlib.suppress(CtlError, OSError, ValueError, TypeError):
-                said = _hear(connection) if peer == task.peer else {}
-                if hmac.compare_digest(said.pop("password", ""), task.password):
+                said = _hear(connection) if peer == call.peer else {}
+                if hmac.compare_digest(said.pop("password", ""), call.password):
                     return connection, said
             connection.close()
 
 
-def _require_known(task: VolumeTask) -> None:
-    """Raise CtlError if the newest copy here is of later data than the task's, and the cluster has no record of it."""
-    new = task.content or StoredSnapshot(task.name, "")
+def _require_known(call: calls.ReceiveSnapshot) -> None:
+    """Raise CtlError if the newest copy here is of later data than the call's, and the cluster has no record of it."""
+    new = call.content
     volumes = [Volume(name, new.source, generation=new.generations[name], id=one) for name, one in new.ids.items()]
-    for own in (one.content for one in pool.read_snapshots(task.name)[-1:]):
-        if own.name not in task.keep and any(map(own.is_ahead_of, volumes)):
+    for own in (one.content for one in pool.read_snapshots(new.application)[-1:]):
+        if own.name not in call.keep and any(map(own.is_ahead_of, volumes)):
             raise CtlError("has a copy of later data, which the cluster has yet to list: run 'flotilla volume ls'")
 
 
-def receive_snapshot(task: VolumeTask) -> VolumeReport:
-    """Take the snapshot that another machine sends, and have it on the disk. What arrives in part is removed."""
-    with _alone(task.name) as lock:
+def receive_snapshot(call: calls.ReceiveSnapshot) -> None:
+    application, name = call.content.application, call.content.name
+    with _alone(application) as lock:
         # after a restore of etcd the newest one has no record, and may be the last copy
-        _require_known(task)
-        _prune(task, spare_newest=True)
-        own, folder = [one.content.name for one in pool.read_snapshots(task.name)], pool.folder_of(task.name)
+        _require_known(call)
+        _prune(call, spare_newest=True)
+        own, folder = [one.content.name for one in pool.read_snapshots(application)], pool.folder_of(application)
         room = pool.measure_room(folder)
-        connection, said = _accept(task)
+        connection, said = _accept(call)
         try:
             with connection:
                 is_compressed = bool(said.get("zstd") and shutil.which("zstd"))
                 _say(connection, snapshots=own, room=room, zstd=is_compressed)
-                _describe(task, said["folders"]).write()
+                pool.Snapshot(call.content, said["folders"]).write()
                 _stream(connection, lock, is_compressed, "receive", "-e", str(folder))
-            if task.snapshot not in pool.snapshots(task.name):
+            if name not in pool.snapshots(application):
                 raise CtlError("the snapshot has not arrived")
         except CtlError:
-            pool.delete(pool.snapshot_path(task.name, task.snapshot))
+            pool.delete(pool.snapshot_path(application, name))
             pool.trim()
             raise
         output("sync", "--file-system", str(folder))
-    return VolumeReport(task.name, exists=True)
 
 
-def _require_older(storage: Storage, task: VolumeTask) -> None:
+def _require_older(storage: Storage, call: calls.PromoteSnapshot) -> None:
     """Raise CtlError if a volume has been in use here since the copy was made: etcd has gone back in time."""
-    marker, ids = storage.marker(), task.content.ids if task.content else {}
-    is_same = marker and marker.record and ids.get(storage.name, "") in ("", marker.record.id)
-    if marker and is_same and marker.generation >= task.volumes[storage.name]:
+    marker = storage.marker()
+    is_same = marker and marker.record and call.ids.get(storage.name, "") in ("", marker.record.id)
+    if marker and is_same and marker.generation >= call.generations[storage.name]:
         raise CtlError(f"has newer data in {storage.name} than its standby copy: see 'flotilla volume ls'")
 
 
-def promote(task: VolumeTask) -> VolumeReport:
-    """Make volumes of a snapshot, with the task's generations. Volumes that have their names are set aside."""
-    with _alone(task.name, create=False):
-        snapshot, live = pool.find_snapshot(task.name, task.snapshot), pool.folder_of(task.name) / f"live-{task.token}"
+def promote(call: calls.PromoteSnapshot) -> None:
+    with _alone(call.application, create=False):
+        snapshot, live = (
+            pool.find_snapshot(call.application, call.snapshot),
+            pool.folder_of(call.application) / f"live-{call.token}",
+        )
         folders, label = snapshot.folders, format_aside_label(time.time())
-        storages = [Storage(name) for name in task.volumes if name in folders]
+        storages = [Storage(name) for name in call.generations if name in folders]
         for storage in storages:
-            _require_older(storage, task)
+            _require_older(storage, call)
         for storage in storages:
             # an earlier leader may have got this far, with another snapshot
             if storage.subvolume == live:
                 storage.remove()
-            storage.set_aside(label, task.name)
+            storage.set_aside(label, call.application)
         pool.delete(live)
         output("btrfs", "--quiet", "subvolume", "snapshot", str(snapshot.path), str(live))
         for other in {*live.iterdir()} - {live / folders[one.name] for one in storages}:
             shutil.rmtree(other)
         for storage in storages:
             storage.create(like=live / folders[storage.name])
-            storage.mark(Marker(task.volumes[storage.name], task.token))
+            storage.mark(Marker(call.generations[storage.name], call.token))
             storage.link(live / folders[storage.name])
-    return VolumeReport(task.name, exists=True)
 
 
-def drop_snapshots(task: VolumeTask) -> VolumeReport:
-    """Remove all snapshots of an application, and copies that never became volumes."""
-    if (pool.POOL / task.name).exists() or pool.UNIT.exists():
-        with _alone(task.name, create=False):
-            for name in pool.snapshots(task.name):
-                pool.delete(pool.snapshot_path(task.name, name))
-            pool.delete(pool.folder_of(task.name) / _INCOMING)
+def drop_snapshots(call: calls.DropSnapshots) -> None:
+    if (pool.POOL / call.application).exists() or pool.UNIT.exists():
+        with _alone(call.application, create=False):
+            for name in pool.snapshots(call.application):
+                pool.delete(pool.snapshot_path(call.application, name))
+            pool.delete(pool.folder_of(call.application) / _INCOMING)
             pool.trim()
-    return VolumeReport(task.name)
-
-
-ACTIONS: dict[str, Callable[[VolumeTask], VolumeReport]] = {
-    requests.ENTER_POOL: enter_pool,
-    requests.SEND_SNAPSHOT: send_snapshot,
-    requests.RECEIVE_SNAPSHOT: receive_snapshot,
-    requests.PROMOTE: promote,
-    requests.DROP_SNAPSHOTS: drop_snapshots,
-}

@@ -2,11 +2,11 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What a machine does with its volumes for the cluster: a function for each action of a ``VolumeTask``.
+"""What a machine does with its volumes for the cluster: the functions of ``messages/volume_calls.py``.
 
 A move is ``serve`` on the source and ``receive`` on the target, once while the volume is in use, and once more when it
 is not. The copy is rsync's, through the cluster's network, and lies beside the volume's place until it is complete.
-Each action may be repeated, as by the next leader.
+Each call may be repeated, as by the next leader.
 """
 
 from __future__ import annotations
@@ -20,16 +20,17 @@ import signal
 import socket
 import subprocess
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from ..client.session import Session
 from ..common.atomic_file import write_atomic
 from ..common.layout import RUNTIME
-from ..messages import machine_requests as requests
+from ..messages import volume_calls as calls
 from ..messages.errors import CtlError, UsageError
-from ..messages.machine_requests import COPY_SECONDS, VolumeReport, VolumeTask
+from ..messages.machine_requests import COPY_SECONDS
+from ..messages.volume_calls import ServedVolume, VolumeReport
 from ..messages.volumes import Marker, Volume, advise_on_loss, is_folder, size_text
 from . import pool, required_volumes
 from .programs import mesh_address, output, run
@@ -131,16 +132,16 @@ def _unlink_shared(folder: Path) -> None:
     output("find", str(folder), "-type", "f", "-links", "+1", "-delete")
 
 
-def _make_room(folder: Path, size: int, task: VolumeTask) -> None:
-    """Have so many bytes free at a folder, if need be by removing the task's old copies. Raises CtlError."""
+def _make_room(folder: Path, size: int, name: str, old_copies: Sequence[str] = ()) -> None:
+    """Have so many bytes free at a volume's folder, if need be by removing old copies. Raises CtlError."""
     free, needed = shutil.disk_usage(folder).free, size + RESERVE
     if free >= needed:
         return
-    copies = (one for one in map(Storage, task.old_copies) if one.path and not one.containers(writable=False))
+    copies = (one for one in map(Storage, old_copies) if one.path and not one.containers(writable=False))
     sizes = {one: one.size() for one in copies if one.folder.stat().st_dev == folder.stat().st_dev}
     if free + sum(sizes.values()) < needed:
         raise CtlError(
-            f"has {size_text(free)} free, and needs {size_text(needed)} for {task.name}: make room, or choose another"
+            f"has {size_text(free)} free, and needs {size_text(needed)} for {name}: make room, or choose another"
             " machine"
         )
     for old_copy, freed in sizes.items():
@@ -149,20 +150,20 @@ def _make_room(folder: Path, size: int, task: VolumeTask) -> None:
             free += freed
 
 
-def inspect(task: VolumeTask) -> VolumeReport:
-    """Say what is there."""
-    storage = Storage(task.name)
+def inspect(call: calls.InspectVolume) -> VolumeReport:
+    storage = Storage(call.volume)
     size, writers = storage.size(MEASURE_SECONDS), storage.containers(writable=True)
     exists = storage.path is not None and not (storage.subvolume and storage.has_lost_its_disk())
-    return VolumeReport(task.name, exists, storage.is_empty(), size, writers)
+    return VolumeReport(exists, storage.is_empty(), size, writers)
 
 
-def mark(task: VolumeTask) -> VolumeReport:
-    """Note that what is there is the volume of the cluster's record, and say what it is."""
-    storage = Storage(task.name)
-    if storage.path is not None:
-        storage.mark(Marker(task.generation, record=task.record))
-    return VolumeReport(task.name, storage.path is not None, storage.is_empty(), storage.size(MEASURE_SECONDS))
+def mark(call: calls.MarkVolumes) -> dict[str, VolumeReport]:
+    reports = {}
+    for name, marker in call.markers.items():
+        if (storage := Storage(name)).path is not None:
+            storage.mark(marker)
+        reports[name] = VolumeReport(storage.path is not None, storage.is_empty(), storage.size(MEASURE_SECONDS))
+    return reports
 
 
 def require_current(storage: Storage, generation: int, application: str = "") -> None:
@@ -188,45 +189,43 @@ def confirm_marker(marker: Marker | None, record: Volume) -> Marker:
     return replace(marker, record=record) if is_same else marker
 
 
-def check(task: VolumeTask) -> VolumeReport:
-    """Fail unless the data are there, and not older than the record; note that record beside them."""
-    with locked(task.name) as storage:
-        require_current(storage, task.generation, task.record.application if task.record else "")
-        if task.record and (marker := confirm_marker(storage.marker(), task.record)) != storage.marker():
-            storage.mark(marker)
-        for unit in task.units if storage.is_plain and not is_folder(task.name) else ():
-            required_volumes.require(unit, task.name, str(storage.entry))
-    return VolumeReport(task.name, exists=True)
+def check(call: calls.CheckVolumes) -> None:
+    for record in call.records:
+        with locked(record.name) as storage:
+            require_current(storage, record.generation, record.application)
+            if (marker := confirm_marker(storage.marker(), record)) != storage.marker():
+                storage.mark(marker)
+            if call.unit and storage.is_plain and not is_folder(record.name):
+                required_volumes.require(call.unit, record.name, str(storage.entry))
 
 
-def run_command(task: VolumeTask) -> VolumeReport:
-    """Run a shell command in the container of the task's unit. The report's ``exists`` tells whether it has one."""
-    containers = output("docker", "ps", "--quiet", f"--filter=label=flotilla.unit={task.name}").split()
+def run_command(call: calls.RunCommand) -> bool:
+    containers = output("docker", "ps", "--quiet", f"--filter=label=flotilla.unit={call.unit}").split()
     for container in containers:
-        words = ("docker", "exec", container, "sh", "-c", str(json.loads(task.command)))
+        words = ("docker", "exec", container, "sh", "-c", str(json.loads(call.command)))
         if (done := run("timeout", "--verbose", str(COMMAND_SECONDS), *words)).returncode:
             said = " ".join(f"{done.stdout} {done.stderr}".split())[-300:]
             raise CtlError(f"it has exited with {done.returncode}{f': {said}' * bool(said)}")
-    return VolumeReport(task.name, exists=bool(containers))
+    return bool(containers)
 
 
-def _start_daemon(task: VolumeTask, folder: Path) -> int:
+def _start_daemon(call: calls.ServeVolumes, name: str, folder: Path) -> int:
     """Serve a folder to one machine that knows the password, and return the port."""
     if not (address := mesh_address()) or not shutil.which("rsync"):
         raise CtlError("lacks rsync or the cluster's network: run site.yml")
-    _stop("serve", task.name)
-    secrets = _private_file(task.name, "secrets", f"flotilla:{task.password}\n")
-    settings = _private_file(task.name, "conf", _DAEMON.format(path=folder, peer=task.peer, secrets=secrets))
+    _stop("serve", name)
+    secrets = _private_file(name, "secrets", f"flotilla:{call.password}\n")
+    settings = _private_file(name, "conf", _DAEMON.format(path=folder, peer=call.peer, secrets=secrets))
     port = next_replica_port()
     options = ("--daemon", "--no-detach", f"--config={settings}", f"--address={address}", f"--port={port}")
-    output(*_as_unit("serve", task.name), "rsync", *options)
+    output(*_as_unit("serve", name), "rsync", *options)
     end = time.monotonic() + 20
     while time.monotonic() < end:
         # it has no way to tell that it is up
         with contextlib.suppress(ConnectionRefusedError), socket.create_connection((address, port), 5):
             return port
         time.sleep(0.02)
-    raise CtlError(f"rsync does not serve {task.name}: see 'journalctl -u flotilla-serve-{digest(task.name)}'")
+    raise CtlError(f"rsync does not serve {name}: see 'journalctl -u flotilla-serve-{digest(name)}'")
 
 
 def require_unwritten(storage: Storage) -> None:
@@ -242,20 +241,24 @@ def hand_over(storage: Storage, generation: int, token: str) -> None:
     storage.mark(replace(storage.marker() or Marker(generation or 1), token=token, complete=True))
 
 
-def serve(task: VolumeTask) -> VolumeReport:
-    """Let the target of a move read the volume. For the last copy no container may write to it."""
-    storage = Storage(task.name)
-    if task.generation:
-        require_current(storage, task.generation)
-    if storage.path is None:  # nothing has used it yet
-        return VolumeReport(task.name)
-    folder, since = storage.folder, int(time.time()) - 2
-    if not task.final:
+def serve(call: calls.ServeVolumes) -> tuple[ServedVolume, ...]:
+    served = []
+    for name, generation in call.generations.items():
+        storage = Storage(name)
+        if generation:
+            require_current(storage, generation)
+        if storage.path is None:  # nothing has used it yet
+            continue
+        folder, since = storage.folder, int(time.time()) - 2
+        if call.final:
+            hand_over(storage, generation, call.token)
+            served.append(ServedVolume(name, _start_daemon(call, name, folder)))
+            continue
         # Pages that a database has mapped are written out, so that its next change of them gives the file a new time.
         output("sync", "--file-system", str(folder))
-        return VolumeReport(task.name, True, size=storage.size(), port=_start_daemon(task, folder), since=since)
-    hand_over(storage, task.generation, task.token)
-    return VolumeReport(task.name, True, port=_start_daemon(task, folder))
+        size = storage.size()
+        served.append(ServedVolume(name, _start_daemon(call, name, folder), size, since))
+    return tuple(served)
 
 
 def expect_changes(folder: Path, since: int) -> int:
@@ -270,28 +273,31 @@ def expect_changes(folder: Path, since: int) -> int:
     return 1024 * max(map(int, sizes.split()), default=0)
 
 
-def receive(task: VolumeTask) -> VolumeReport:
-    """Copy what the source of a move serves. The last copy becomes the volume, with the task's generation."""
-    with take_over(task.name) as storage:
-        marker = storage.marker()
-        if marker and marker.token == task.token and storage.path is not None:
-            if marker.complete:
-                return VolumeReport(task.name, exists=True)
-            storage.remove()
-        storage.check_free()
-        incoming = storage.incoming()
-        folder = incoming.create()
-        if not task.final:
-            _make_room(folder, task.size - incoming.size(), task)
-        password = _private_file(task.name, "password", f"{task.password}\n")
-        options = (f"--password-file={password}", "--compress", "--compress-choice=lz4", "--contimeout=20")
-        source = f"rsync://flotilla@{task.peer}:{task.port}/volume/"
-        rsync(task.name, *options, source, f"{folder}/", allowed=(0,) if task.final else (0, VANISHED))
-        if task.final:
-            storage.install(Marker(task.generation, task.token))
-        else:
-            _make_room(folder, expect_changes(folder, task.since), task)
-    return VolumeReport(task.name, exists=True)
+def receive(call: calls.ReceiveVolumes) -> None:
+    for served in call.served:
+        with take_over(served.name) as storage:
+            _receive_into(storage, served, call)
+
+
+def _receive_into(storage: Storage, served: ServedVolume, call: calls.ReceiveVolumes) -> None:
+    name, marker = served.name, storage.marker()
+    if marker and marker.token == call.token and storage.path is not None:
+        if marker.complete:
+            return
+        storage.remove()
+    storage.check_free()
+    incoming = storage.incoming()
+    folder = incoming.create()
+    if not call.final:
+        _make_room(folder, served.size - incoming.size(), name, call.old_copies)
+    password = _private_file(name, "password", f"{call.password}\n")
+    options = (f"--password-file={password}", "--compress", "--compress-choice=lz4", "--contimeout=20")
+    source = f"rsync://flotilla@{call.peer}:{served.port}/volume/"
+    rsync(name, *options, source, f"{folder}/", allowed=(0,) if call.final else (0, VANISHED))
+    if call.final:
+        storage.install(Marker(call.generations[name], call.token))
+    else:
+        _make_room(folder, expect_changes(folder, served.since), name, call.old_copies)
 
 
 def name_source(source: Storage) -> str:
@@ -302,21 +308,23 @@ def name_source(source: Storage) -> str:
     return str(source.path) if is_file else f"{source.find_files() if source.bound else source.folder}/"
 
 
-def copy(task: VolumeTask) -> VolumeReport:
-    """Make a volume of a copy of another volume, folder or file of this machine, to which nothing may write."""
-    origin = name_source(source := Storage(task.source))
-    with take_over(task.name) as storage:
-        storage.check_free()
-        folder = (incoming := storage.incoming()).create()
-        _make_room(folder, (size := source.size()) - incoming.size(), task)
-        rsync(task.name, "--ignore-times", origin, f"{folder}/")
-        storage.install(Marker(task.generation, task.token))
-    return VolumeReport(task.name, exists=True, size=size)
+def copy(call: calls.CopyVolumes) -> dict[str, int]:
+    sizes = {}
+    for name, original in call.sources.items():
+        origin = name_source(source := Storage(original))
+        with take_over(name) as storage:
+            storage.check_free()
+            folder = (incoming := storage.incoming()).create()
+            sizes[name] = source.size()
+            _make_room(folder, sizes[name] - incoming.size(), name)
+            rsync(name, "--ignore-times", origin, f"{folder}/")
+            storage.install(Marker(call.generation, call.token))
+    return sizes
 
 
-def _report_kept(name: str) -> VolumeReport:
+def _measure_kept(name: str) -> dict[str, int]:
     kept = Storage(name)
-    return VolumeReport(name, exists=kept.path is not None, size=kept.size(MEASURE_SECONDS))
+    return {} if kept.path is None else {name: kept.size(MEASURE_SECONDS)}
 
 
 def _may_keep(storage: Storage, marker: Marker) -> bool:
@@ -324,57 +332,35 @@ def _may_keep(storage: Storage, marker: Marker) -> bool:
     return marker.complete and not storage.is_empty() and shutil.disk_usage(storage.entry.parent).free >= RESERVE
 
 
-def discard(task: VolumeTask) -> VolumeReport:
-    """End a move or copy on this machine, and remove what it has left here.
-
-    With a ``generation``, that of the record on another machine, the volume itself goes if it has the task's token;
-    with ``keep_as`` it gets that name, and is reported. A folder stays unless the move has made it: the machine's owner
-    may have further uses for it.
-    """
-    _stop("serve", task.name)
-    with take_over(task.name) as storage:
+def discard(call: calls.DiscardMove) -> dict[str, int]:
+    """A folder stays unless the move has made it: the machine's owner may have further uses for it."""
+    name = call.volume
+    _stop("serve", name)
+    with take_over(name) as storage:
         storage.incoming().remove()
         marker = storage.marker()
-        if task.generation and marker and marker.token == task.token:
-            if task.keep_as and _may_keep(storage, marker):
-                storage.rename(task.keep_as)
-            elif not is_folder(task.name) or marker.generation > task.generation:
+        if call.generation and marker and marker.token == call.token:
+            if call.keep_as and _may_keep(storage, marker):
+                storage.rename(call.keep_as)
+            elif not is_folder(name) or marker.generation > call.generation:
                 storage.remove()
             else:
                 storage.retire()
     for suffix in ("secrets", "conf", "password"):
-        (STATE / f"{digest(task.name)}.{suffix}").unlink(missing_ok=True)
-    return _report_kept(task.keep_as) if task.keep_as else VolumeReport(task.name)
+        (STATE / f"{digest(name)}.{suffix}").unlink(missing_ok=True)
+    return _measure_kept(call.keep_as) if call.keep_as else {}
 
 
-def keep_aside(task: VolumeTask) -> VolumeReport:
-    """Rename a volume that another machine has taken over without its last changes, and report the new one.
-
-    Data that are newer than the task's generation stay: the task is from a snapshot of etcd. A folder that cannot be
-    renamed keeps its files.
-    """
-    with take_over(task.name) as storage:
-        if (marker := storage.marker()) and marker.record and marker.generation > task.generation:
-            return VolumeReport(task.name)
+def keep_aside(call: calls.KeepAside) -> dict[str, int]:
+    """A folder that cannot be renamed keeps its files."""
+    with take_over(call.volume) as storage:
+        if (marker := storage.marker()) and marker.record and marker.generation > call.generation:
+            return {}
         if not storage.can_be_renamed:
             storage.retire()
-            return VolumeReport(task.name)
-        storage.set_aside(task.token, task.record.application if task.record else "")
-    return _report_kept(f"{task.name}.{task.token}")
-
-
-#: All raise CtlError, OSError and ValueError.
-ACTIONS: dict[str, Callable[[VolumeTask], VolumeReport]] = {
-    requests.INSPECT: inspect,
-    requests.MARK: mark,
-    requests.CHECK: check,
-    requests.RUN_COMMAND: run_command,
-    requests.SERVE: serve,
-    requests.RECEIVE: receive,
-    requests.COPY: copy,
-    requests.DISCARD: discard,
-    requests.KEEP_ASIDE: keep_aside,
-}
+            return {}
+        storage.set_aside(call.label, call.application)
+    return _measure_kept(f"{call.volume}.{call.label}")
 
 
 def _run_tar(folder: Path, *words: str) -> int:

@@ -27,7 +27,7 @@ from ..common.unit.option import UnitOption
 from ..common.unit.quadlet import dependencies, implied_by, own_options, references
 from ..common.unit.records import HAS_RUN
 from ..messages.releases import SECTION
-from ..messages.volumes import Volume, covers
+from ..messages.volumes import STANDBY, MoveKind, MovePhase, MoveState, Volume, covers
 
 if TYPE_CHECKING:  # fleetctl loads this module, and has no aiohttp
     from ..etcd import KV
@@ -327,7 +327,7 @@ def _options(key: str, record: dict[str, Any]) -> tuple[UnitOption, ...]:
 
 def encode_record(record: object) -> str:
     """Return the JSON text of a dataclass, by :mod:`..common.codec`."""
-    return _dump(codec.encode(record))
+    return _encode_volume(record) if isinstance(record, Volume) else _dump(codec.encode(record))
 
 
 def decode_record(kind: type[T], key: str, text: bytes | str) -> T:
@@ -422,10 +422,49 @@ def decode_target(key: str, text: bytes | str) -> Target:
     return Target(**texts, done=done, failed=failed)
 
 
+def _encode_volume(volume: Volume) -> str:
+    """Return a volume's record, with its move in the keys that protocol 2 has, and the move's kind beside them.
+
+    While site.yml upgrades a cluster, a fleetd of protocol 2 may lead. It must see that the units are stopped, and it
+    drops the kind when it writes the record.
+    """
+    record, move = codec.encode(replace(volume, move=None, fails_drain=False)), volume.move
+    if move is None:
+        return _dump(record, for_drain=volume.fails_drain)
+    return _dump(
+        record,
+        move_kind=move.kind,
+        target=move.target,
+        token=move.token,
+        stopped=volume.is_stopped,
+        origin=STANDBY if move.kind.uses_standby_copy else "",
+        for_drain=move.kind is MoveKind.DRAIN,
+    )
+
+
+def _read_move(key: str, machine: str, record: dict[str, Any]) -> MoveState | None:
+    """Return the move in a volume's record. Protocol 2 has stored no kind, which then follows from the other keys."""
+    if not (target := _text(key, record, "target")):
+        return None
+    phase = MovePhase.STOPPED if record.get("stopped") is True else MovePhase.PREPARING
+    if record.get("move_kind") in list(MoveKind):
+        kind = MoveKind(record["move_kind"])
+    elif _text(key, record, "origin"):
+        kind = MoveKind.FAULT_FAILOVER if phase is MovePhase.STOPPED else MoveKind.FAILOVER
+    elif target == machine:
+        kind = MoveKind.POOL
+    else:  # the other kinds with a last copy go on like these, once they have begun
+        kind = MoveKind.DRAIN if record.get("for_drain") is True else MoveKind.REQUESTED
+    return MoveState(kind, phase, target, _text(key, record, "token"))
+
+
 def decode_volume(key: str, machine: str, name: str, text: bytes | str) -> Volume:
     """A damaged record still says by its key where the data are, which is what keeps units with them."""
     try:
-        return replace(decode_record(Volume, key, text), machine=machine, name=name)
+        volume, record = decode_record(Volume, key, text), _load(key, text)
+        move = _read_move(key, machine, record)
+        fails_drain = move is None and record.get("for_drain") is True
+        return replace(volume, machine=machine, name=name, move=move, fails_drain=fails_drain)
     except RecordError as exc:
         log.warning("%s: the volume counts as used", exc)
         return Volume(name, machine, used=True)

@@ -14,6 +14,7 @@ from flotilla.common.unit.quadlet import quadlet_options, sources
 from flotilla.fleetd.agent.local import Way, way_to
 from flotilla.fleetd.data.volume_store import moved
 from flotilla.fleetd.leader.rebalance import rebalance
+from flotilla.messages.volumes import MoveKind, MoveState
 from flotilla.store.model import JobState, Machine, Unit, decode_machine, encode_machine
 
 
@@ -41,7 +42,9 @@ OTHER = quadlet("other.container", "Image=other")
 def move(w: World, source: str, target: str) -> None:
     """Move all volumes of a machine, as the leader does."""
     group = [
-        replace(one, target=target, token="t", stopped=True) for one in w.volumes.values() if one.machine == source
+        replace(one, move=MoveState.begin(MoveKind.SHUTDOWN, target, "t"))
+        for one in w.volumes.values()
+        if one.machine == source
     ]
     w.volumes |= {one.key: one for one in group}
     w.settle()

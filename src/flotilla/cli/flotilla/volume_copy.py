@@ -17,15 +17,16 @@ from pathlib import Path
 from ...client.session import err, out
 from ...messages.data_calls import DiscardStaged
 from ...messages.errors import CtlError, UsageError
-from ...messages.machine_requests import INSPECT, MachineRequest, VolumeTask
+from ...messages.machine_requests import MachineRequest
 from ...messages.protection import RESTORE, UPLOAD, VOLUME, OperationRequest, RestorePlan, make_request
 from ...messages.stream_calls import ExportVolume, ImportVolume, Target
+from ...messages.volume_calls import InspectVolume
 from ...messages.volume_moves import matching
 from ...messages.volumes import STANDBY, VOLUME_NAME, Volume, VolumeStatus, is_folder
 from . import archives
 from .backups import run_operation
 from .context import Context, confirm
-from .volumes import chosen, do, take_inventory
+from .volumes import chosen, take_inventory
 
 
 def _plan_copy(context: Context, request: OperationRequest) -> RestorePlan:
@@ -63,7 +64,10 @@ def _copy_out(context: Context, source: VolumeStatus, folder: Path) -> None:
         raise CtlError(f"{volume.name} is on {source.host}, which is not present: bring that machine back")
     call, size = ExportVolume(volume.copy_of, volume.application), volume.size
     if source.kind != STANDBY:
-        (report,) = do(context, volume.machine, VolumeTask(INSPECT, volume.name))
+        reports = context.cluster.ask(MachineRequest.of(InspectVolume(volume.name), machines=[volume.machine]))
+        if why := reports[0].failure if reports else "it is not present":
+            raise CtlError(f"{source.host}: {why}")
+        report = reports[0].get(InspectVolume)
         call, size = ExportVolume(volume.name), report.size
         if not report.exists:
             raise CtlError(f"{volume.name} does not exist on {context.session.short_name(volume.machine)}")

@@ -16,8 +16,6 @@ from ...client.session import err, out, tell
 from ...common.unit.progress import Goal
 from ...deploy.follow import await_network
 from ...messages.errors import CtlError
-from ...messages.machine_calls import RunVolumeTasks
-from ...messages.machine_requests import MachineRequest, VolumeReport, VolumeTask
 from ...messages.service_names import name_in_cluster, name_replicas
 from ...messages.verdict import time_text
 from ...messages.volume_moves import choose, describe, follow, list_problems
@@ -27,6 +25,7 @@ from ...messages.volumes import (
     RECORDED,
     STANDBY,
     UNMANAGED,
+    MoveKind,
     MovePlan,
     MoveRequest,
     StandbyStatus,
@@ -43,14 +42,6 @@ from .show import print_records
 def chosen(context: Context, statuses: Sequence[VolumeStatus], name: str, machine: str) -> VolumeStatus:
     """Return the volume that a name means, on the machine with this name or id if one is given. Raises CtlError."""
     return choose(statuses, name, machine, context.given_name)
-
-
-def do(context: Context, machine: str, *tasks: VolumeTask) -> Sequence[VolumeReport]:
-    """Have the machine with this id carry out tasks. Raises CtlError."""
-    reports = context.cluster.ask(MachineRequest.of(RunVolumeTasks(tasks), machines=[machine]))
-    if not reports or reports[0].failure:
-        raise CtlError(f"{reports[0].name}: {reports[0].failure}" if reports else f"machine {machine} is not present")
-    return reports[0].get(RunVolumeTasks)
 
 
 def take_inventory(context: Context) -> Sequence[VolumeStatus]:
@@ -70,10 +61,10 @@ def _describe_state(context: Context, status: VolumeStatus) -> str:
     volume = status.volume
     if status.is_lost:
         return "lost" if status.present else "machine away"
-    if volume.target == volume.machine:
+    if volume.move and volume.move.kind is MoveKind.POOL:
         return "moving into the pool"
-    if volume.target:
-        return f"moving to {context.session.host(volume.target) or volume.target}"
+    if volume.move:
+        return f"moving to {context.session.host(volume.move.target) or volume.move.target}"
     if volume.kept_until:
         return f"old copy, kept until {time_text(volume.kept_until)}"
     if status.kind == STANDBY and status.standby:
@@ -152,10 +143,10 @@ def move_command(context: Context) -> int:
         raise CtlError(f"{name} is no volume by which services are placed, and does not move: use 'flotilla volume cp'")
     if given.cancel:
         context.cluster.cancel_move(source, name)
-        out(f"{name} stays on {status.host}." if status.volume.target else f"{name} is not moving.")
+        out(f"{name} stays on {status.host}." if status.volume.move else f"{name} is not moving.")
         return 0
     target = context.session.machine(given.to).id if given.to else ""
-    if target == source and not status.volume.target:
+    if target == source and not status.volume.move:
         out(f"{name} is on {status.host} already.")
         return 0
     context.cluster.take_inventory(source)  # for the sizes

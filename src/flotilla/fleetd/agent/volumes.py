@@ -14,8 +14,8 @@ from pathlib import Path
 from ... import etcd as e
 from ...common.unit.file import requirements, runs_once
 from ...common.unit.resources import data_of
-from ...messages.machine_calls import RunVolumeTasks
-from ...messages.machine_requests import CHECK, MachineRequest, VolumeTask
+from ...messages.machine_requests import MachineRequest
+from ...messages.volume_calls import CheckVolumes
 from ...messages.volumes import overlaps
 from ...store.keys import Keys
 from ...store.model import Assignment, Unit, decode_volume
@@ -75,13 +75,9 @@ class VolumeGuard:
         prefix = self._keys.volume(self._machine_id)
         kvs = (await self._etcd.prefix(prefix)).kvs
         records = (decode_volume(kv.key, self._machine_id, kv.key.removeprefix(prefix), kv.value) for kv in kvs)
-        tasks = tuple(
-            VolumeTask(CHECK, one.name, one.generation, units=(want.name,), record=one.identity)
-            for one in records
-            if one.used and any(overlaps(one.name, name) for name in names)
-        )
+        used = tuple(one.identity for one in records if one.used and any(overlaps(one.name, name) for name in names))
         (folder := self._required / want.name).mkdir(parents=True, exist_ok=True)
-        for link in {*folder.glob("[!.]*")} - {folder / one.name for one in tasks}:  # its record was removed
+        for link in {*folder.glob("[!.]*")} - {folder / one.name for one in used}:  # its record was removed
             link.unlink(missing_ok=True)
-        if tasks and (report := await self.ask(MachineRequest.of(RunVolumeTasks(tasks)))).failure:
+        if used and (report := await self.ask(MachineRequest.of(CheckVolumes(used, want.name)))).failure:
             raise NotUpError("; ".join(report.errors) or f"its volumes cannot be checked: {report.unreachable}")

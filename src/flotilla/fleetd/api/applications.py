@@ -18,6 +18,7 @@ from aiohttp import web
 
 from ...common import protocol
 from ...common.unit.name import APPLICATION_NAME, quote
+from ...messages import volume_calls
 from ...messages.data_calls import CommitBackup, DiscardStaged, InstallVolumes, SaveVolumes, StageVolumes
 from ...messages.errors import VersionError
 from ...messages.image_names import kept_name
@@ -27,11 +28,10 @@ from ...messages.machine_calls import (
     RemoveContainers,
     RemoveVolume,
     RestoreContainers,
-    RunVolumeTasks,
     StopContainers,
     decode_request,
 )
-from ...messages.machine_requests import INSPECT, Call, MachineReport, MachineReports, MachineRequest
+from ...messages.machine_requests import Call, MachineReport, MachineReports, MachineRequest
 from ...messages.releases import (
     ACTIVE,
     DEPLOYED,
@@ -119,8 +119,8 @@ def _describe_request(wanted: ReleaseRequest) -> tuple[str, str]:
 
 def _changes(call: Call[Any]) -> bool:
     """Return whether a call changes containers or data."""
-    if isinstance(call, RunVolumeTasks):
-        return any(one.action != INSPECT for one in call.tasks)
+    if call.__module__ == volume_calls.__name__:
+        return not isinstance(call, volume_calls.InspectVolume)
     return isinstance(call, (*_OF_CONTAINERS, *_OF_DATA))
 
 

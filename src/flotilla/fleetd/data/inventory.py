@@ -71,7 +71,7 @@ class Change(NamedTuple):
 
 def _list_affected(record: Volume) -> set[Change]:
     """Return the data that a record is about: those with its id, and those of its name on the machines it names."""
-    scopes = (record.id, record.machine, record.target, *record.leftovers)
+    scopes = (record.id, record.machine, record.move.target if record.move else "", *record.leftovers)
     return {Change(record.name, scope) for scope in scopes if scope}
 
 
@@ -79,7 +79,10 @@ def list_changed(before: ClusterRecords, after: ClusterRecords) -> set[Change]:
     """Return the data whose records differ between two images."""
 
     def index(records: ClusterRecords) -> dict[tuple[object, ...], Volume]:
-        return {(*v.key, v.id, v.generation, v.used, v.token, *v.leftovers): v for v in records.volumes.values()}
+        return {
+            (*v.key, v.id, v.generation, v.used, v.move and v.move.token, *v.leftovers): v
+            for v in records.volumes.values()
+        }
 
     def list_snapshots(records: ClusterRecords) -> set[tuple[str, str, str]]:
         return {(one.application, one.machine, one.name) for one in records.snapshots.values()}
@@ -123,7 +126,7 @@ class _Reconciler:
         self, records: ClusterRecords, users: Users, machine: str, changed: Collection[Change], now: float
     ) -> None:
         self._records, self._users, self._machine, self._changed, self._now = records, users, machine, changed, now
-        moving = (one.name for one in records.volumes.values() if one.token or machine in one.leftovers)
+        moving = (one.name for one in records.volumes.values() if one.move or machine in one.leftovers)
         self._busy = {*changed, *map(Change, (*moving, *_list_restored(records)))}
         self.result = Corrections()
 

@@ -7,8 +7,8 @@
 The record on the source counts until one transaction replaces it with that on the target. Whatever fails before, the
 data on the source are untouched, and their units start there again.
 
-A failover is a move whose data have another ``origin``, the standby copy. A move within one machine
-brings volumes into its pool, the file system with snapshots.
+A failover is a move that takes the standby copy, and one within a machine brings volumes into its pool: see
+:class:`~...messages.volumes.MoveKind`.
 """
 
 from __future__ import annotations
@@ -20,21 +20,21 @@ import secrets
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from ... import etcd as e
-from ...messages.machine_requests import (
-    ENTER_POOL,
-    MARK,
-    PROMOTE,
-    RECEIVE,
-    RUN_COMMAND,
-    SERVE,
-    VolumeReport,
-    VolumeTask,
-)
+from ...messages.machine_requests import Call
 from ...messages.verdict import time_text
-from ...messages.volumes import StoredSnapshot, Volume, covers, outermost
+from ...messages.volume_calls import (
+    EnterPool,
+    MarkVolumes,
+    PromoteSnapshot,
+    ReceiveVolumes,
+    RunCommand,
+    ServedVolume,
+    ServeVolumes,
+)
+from ...messages.volumes import Marker, MoveKind, MovePhase, MoveState, StoredSnapshot, Volume, covers, outermost
 from .migrations import list_undone
 from .users import Protected, Users
 from .volume_store import aborted, moved, write_records
@@ -50,25 +50,23 @@ SHORT_COPY = 3.0
 
 
 class Move:
-    """The move of the volumes whose records have this token."""
+    """A move from the machine with the id ``source``."""
 
-    def __init__(self, worker: Worker, token: str) -> None:
-        self._worker, self._leader, self._token = worker, worker.leader, token
-        first = self._group()[0]
-        self._source, self._target, self._origin = first.machine, first.target, first.origin
-        self._is_failover = bool(first.origin) and not first.stopped
-        """Whether it was begun as its machine is gone, and not for a fault."""
+    def __init__(self, worker: Worker, source: str, state: MoveState) -> None:
+        self._worker, self._leader, self._state = worker, worker.leader, state
+        self._source, self._target, self._token = source, state.target, state.token
+        self._is_failover = state.kind is MoveKind.FAILOVER
 
     def _group(self) -> list[Volume]:
-        return [one for _key, one in sorted(self._leader.records.volumes.items()) if one.token == self._token]
+        return [one for _key, one in sorted(self._leader.records.volumes.items()) if one.is_in_move(self._token)]
 
     async def run(self) -> None:
         """Carry it out or end it. Raises EtcdError, after which it can be run again."""
         try:
-            if self._source == self._target:
+            if self._state.kind is MoveKind.POOL:
                 await self._enter_pool()
             else:
-                await (self._recover() if self._origin else self._move())
+                await (self._recover() if self._state.kind.uses_standby_copy else self._move())
             log.info("move %s: the volumes are on machine %s", self._token, self._target)
         except WorkError as error:
             log.warning("move %s: %s", self._token, error)
@@ -76,12 +74,13 @@ class Move:
             await self._write(lambda group: aborted(group, reason))
 
     async def _move(self) -> None:
-        if not self._group()[0].stopped:
+        if self._state.phase is MovePhase.PREPARING:
             sizes = {one.name: one.size for one in await self._catch_up()}
             if await self._run_before_move():
                 await self._catch_up()
+            stopped = replace(self._state, phase=MovePhase.STOPPED)
             await self._write(
-                lambda group: [replace(one, stopped=True, size=sizes.get(one.name, one.size)) for one in group]
+                lambda group: [replace(one, move=stopped, size=sizes.get(one.name, one.size)) for one in group]
             )
         await self._watching(self._until_stopped())
         await self._copy(final=True)
@@ -93,7 +92,7 @@ class Move:
         turned = [replace(one, source=self._target, generations=next_generations, obstacle="") for one in last]
         await self._write(lambda group: moved(group, keeps_copy=not turned), remove=True, snapshots=turned)
 
-    async def _catch_up(self) -> Sequence[VolumeReport]:
+    async def _catch_up(self) -> Sequence[ServedVolume]:
         """Copy while the units run, for as long as that makes the last copy much shorter."""
         before = math.inf
         while True:
@@ -109,7 +108,7 @@ class Move:
         commands = {name: text for name in users.of(self._group()) if (text := users.units[name].mark("BeforeMove"))}
         for name, command in commands.items():
             try:
-                await self._do(self._source, [VolumeTask(RUN_COMMAND, name, command=command)])
+                await self._do(self._source, RunCommand(name, command))
             except WorkError as error:  # a machine that is lost ends the next copy, too
                 log.warning("move %s: before_move of %s has failed: %s", self._token, name, error)
         return bool(commands)
@@ -117,10 +116,8 @@ class Move:
     async def _enter_pool(self) -> None:
         await self._watching(self._until_stopped())
         own = self._protected()
-        await self._do(
-            self._source, [VolumeTask(ENTER_POOL, own.application, final=True, volumes=generations(own.volumes))]
-        )
-        await self._write(lambda group: [replace(one, target="", token="", stopped=False) for one in group])
+        await self._do(self._source, EnterPool(own.application, generations(own.volumes), final=True))
+        await self._write(lambda group: [replace(one, move=None) for one in group])
 
     async def _recover(self) -> None:
         """The target is made ready while the source's fence takes its time."""
@@ -128,7 +125,7 @@ class Move:
         copy = self._worker.snapshot(self._target, own.application)
         if not copy.can_replace(own.volumes):
             raise WorkError("its standby copy has other volumes")
-        await self._do(self._target, [replace(self._promotion(own), snapshot=copy.name)])
+        await self._do(self._target, replace(self._promotion(own), snapshot=copy.name))
         loss = (
             f"has started on {records.host_name(self._target)} with its standby copy of {time_text(copy.time)};"
             f" what it has written on {records.host_name(self._source)} since is kept there, as VOLUME.aside-*"
@@ -154,10 +151,9 @@ class Move:
             raise WorkError("its application has changed meanwhile: try again")
         return own
 
-    def _promotion(self, own: Protected) -> VolumeTask:
+    def _promotion(self, own: Protected) -> PromoteSnapshot:
         volumes = {one.name: one.generation + 1 for one in own.volumes}
-        content = StoredSnapshot(own.application, self._target, ids={one.name: one.id for one in own.volumes})
-        return VolumeTask(PROMOTE, own.application, token=self._token, volumes=volumes, content=content)
+        return PromoteSnapshot(own.application, self._token, volumes, {one.name: one.id for one in own.volumes})
 
     async def _write(
         self,
@@ -184,14 +180,15 @@ class Move:
         """Why the move cannot go on, or ""."""
         if self._is_failover and not self._leader.records.is_gone(self._source):
             return "its machine is back"
-        lost = self._worker.lost(self._target) if self._origin else self._worker.lost(self._source, self._target)
+        needed = [self._target] if self._state.kind.uses_standby_copy else [self._source, self._target]
+        lost = self._worker.lost(*needed)
         return lost or ("" if self._group() else "the move was cancelled")
 
     async def _watching(self, work: Awaitable[T]) -> T:
         return await self._worker.watching(work, self._objection)
 
-    async def _do(self, machine: str, tasks: Sequence[VolumeTask]) -> Sequence[VolumeReport]:
-        return await self._watching(self._worker.do(machine, tasks))
+    async def _do(self, machine: str, *calls: Call[Any]) -> None:
+        await self._watching(self._worker.request(machine, *calls))
 
     def _running(self, names: Sequence[str]) -> list[str]:
         """A job that has run to completion keeps its assignment, and runs no more."""
@@ -221,39 +218,23 @@ class Move:
         if taken := [one.name for one in group if (self._target, one.name) in self._leader.records.volumes]:
             raise WorkError(f"the target has got its own {taken[0]} meanwhile: choose another machine")
 
-    async def _copy(self, final: bool) -> Sequence[VolumeReport]:
+    async def _copy(self, final: bool) -> Sequence[ServedVolume]:
         """Bring the target's copy up to date, and return what the source has said of its volumes."""
         group, users = self._group(), Users(self._leader.records)
-        units, protected = users.of(group), users.protection(group[0]) if group else None
+        protected = users.protection(group[0]) if group else None
         if protected and self._worker.snapshot(self._source, protected.application).is_of(group):
-            token, then = (self._token, self._promotion(self._protected())) if final else ("", None)
-            await self._watching(self._worker.send_snapshot(protected, self._target, units, token, then))
+            then = self._promotion(self._protected()) if final else None
+            await self._watching(self._worker.send_snapshot(protected, self._target, then))
             return ()
-        names = outermost(one.name for one in group)
-        own = {one.name: one for one in group if one.name in names}
-        common = VolumeTask("", "", token=self._token, password=secrets.token_hex(16), final=final, units=units)
+        names, password = outermost(one.name for one in group), secrets.token_hex(16)
         source, target = await self._worker.address(self._source), await self._worker.address(self._target)
-        serves = [
-            replace(common, action=SERVE, name=name, peer=target, generation=one.generation * one.used)
-            for name, one in own.items()
-        ]
-        served = await self._do(self._source, serves)
+        own = generations(one for one in group if one.name in names)
+        serve = ServeVolumes(own, self._token, target, password, final)
+        served = await self._watching(self._worker.call(self._source, serve))
+        following = {name: max(one.generation for one in group if covers(name, one.name)) + 1 for name in names}
         old_copies = tuple(one.name for one in users.old_copies() if one.machine == self._target)
-        receives = [
-            replace(
-                common,
-                action=RECEIVE,
-                name=one.name,
-                generation=max(other.generation for other in group if covers(one.name, other.name)) + 1,
-                peer=source,
-                port=one.port,
-                size=one.size,
-                since=one.since,
-                old_copies=old_copies,
-            )
-            for one in served
-            if one.exists
-        ]
-        inner = [VolumeTask(MARK, one.name, one.generation + 1) for one in group if final and one.name not in names]
-        await self._do(self._target, [*receives, *inner])
+        calls: list[Call[Any]] = [ReceiveVolumes(served, following, self._token, source, password, final, old_copies)]
+        if final and (inner := {one.name: Marker(one.generation + 1) for one in group if one.name not in names}):
+            calls.append(MarkVolumes(inner))
+        await self._do(self._target, *calls)
         return served

@@ -14,8 +14,8 @@ from dataclasses import replace
 
 from ...common.unit.faults import DISK, KINDS, NETWORK, SYSTEMD
 from ...common.unit.file import requirements, runs_once
-from ...messages.machine_requests import CHECK, DROP_SNAPSHOTS, ENTER_POOL, VolumeTask
-from ...messages.volumes import STANDBY, UNCHECKED, MovePlan, StoredSnapshot
+from ...messages.volume_calls import CheckVolumes, DropSnapshots, EnterPool
+from ...messages.volumes import UNCHECKED, MoveKind, MovePlan, StoredSnapshot
 from ...store.model import LAUNCHED
 from ..leader.healing import widespread
 from ..leader.host import counted
@@ -71,7 +71,7 @@ def fault_of(own: Protected, users: Users, records: ClusterRecords) -> str:
 
 def is_overdue(own: Protected, now: float) -> bool:
     """Whether a copy is too old for a failover. It does not age while the services are stopped for a move."""
-    is_aging = not any(one.stopped for one in own.volumes)
+    is_aging = not any(one.is_stopped for one in own.volumes)
     return own.copy is not None and not own.copy.late and is_aging and now > own.copy.time + 2 * own.seconds + OVERDUE
 
 
@@ -102,7 +102,7 @@ def needless(users: Users, records: ClusterRecords) -> Iterator[StoredSnapshot]:
     """Yield the snapshots on present machines that can go. They outlive their application, as volumes do."""
     for one in records.snapshots.values() if not records.broken else ():
         own, application = users.protected.get(one.application), records.applications.get(one.application)
-        is_moving = any(volume.token and volume.application == one.application for volume in records.volumes.values())
+        is_moving = any(volume.move and volume.application == one.application for volume in records.volumes.values())
         if records.is_gone(one.machine) or is_moving or (application and application.active):
             continue
         if own is None:
@@ -130,8 +130,8 @@ class Standbys:
         """Seconds that the last copy of each application has taken."""
         self._stopped_at: dict[str, float] = {}
         """When each was last stopped to enter the pool (monotonic)."""
-        self._attempts: dict[tuple[str, str], dict[str, float]] = {}
-        """When a move from a fault was begun (monotonic), by application and machine, and then by its origin."""
+        self._attempts: dict[tuple[str, str], dict[MoveKind, float]] = {}
+        """When a move from a fault was begun (monotonic), by application and machine, and then by its kind."""
         self._drained_at: dict[str, float] = {}
         """When the standby machine of each was first seen drained (monotonic)."""
 
@@ -156,7 +156,7 @@ class Standbys:
     def _look(self, application: str) -> tuple[Users, Protected | None]:
         users = Users(self._leader.records)
         own = users.protected.get(application)
-        return users, own if own and not any(one.token for one in own.volumes) else None
+        return users, own if own and not any(one.move for one in own.volumes) else None
 
     async def _choose(self, own: Protected, users: Users) -> str:
         """Return the best machine that passes its check. If none does, the data are at least copied to the first."""
@@ -186,7 +186,7 @@ class Standbys:
             is_in_pool = (here.is_of(own.volumes) and not here.error) or await self._enter_pool(own)
             if is_in_pool:
                 self._failed[target, application] = self._failed.get((target, application), 0) + 1
-                work = self._worker.send_snapshot(own, target, users.of(own.volumes))
+                work = self._worker.send_snapshot(own, target)
                 await self._worker.watching(work, lambda: self._objection(own, target))
                 del self._failed[target, application]
                 self._took[application] = time.monotonic() - begun
@@ -200,14 +200,13 @@ class Standbys:
 
     def _objection(self, own: Protected, *machines: str) -> str:
         now = (self._leader.records.volumes.get(one.key) for one in own.volumes)
-        return "it moves" if any(one is None or one.token for one in now) else self._worker.lost(own.machine, *machines)
+        return "it moves" if any(one is None or one.move for one in now) else self._worker.lost(own.machine, *machines)
 
     async def _enter_pool(self, own: Protected) -> bool:
         """Return whether all volumes have snapshots. If not, it copies them once, and begins their move."""
         name, leader = own.application, self._leader
-        task = VolumeTask(ENTER_POOL, name, volumes=generations(own.volumes))
-        (report,) = await self._worker.watching(self._worker.do(own.machine, [task]), lambda: self._objection(own))
-        if report.exists:
+        call = EnterPool(name, generations(own.volumes))
+        if await self._worker.watching(self._worker.call(own.machine, call), lambda: self._objection(own)):
             return True
         failure = next((one.error for one in own.volumes if one.error), "")
         if failure and time.monotonic() < self._stopped_at.get(name, -POOL_RETRY) + POOL_RETRY:
@@ -215,11 +214,11 @@ class Standbys:
         application, (_users, now) = leader.records.applications.get(name), self._look(name)
         if now and not (application and application.active):  # a release would take the stop for a failure
             self._stopped_at[name] = time.monotonic()
-            await self._begin(MovePlan(now.volumes, target=now.machine), stopped=True)
+            await self._begin(MovePlan(now.volumes, target=now.machine), MoveKind.POOL)
         return False
 
-    async def _begin(self, plan: MovePlan, stopped: bool = False, origin: str = "") -> bool:
-        leader, changed = self._leader, moving(plan, stopped, origin)
+    async def _begin(self, plan: MovePlan, kind: MoveKind) -> bool:
+        leader, changed = self._leader, moving(plan, kind)
         if revision := await write_records(self._worker.etcd, leader.records, changed, guards=[leader.guard]):
             await leader.changed_since(revision - 1)
         return bool(revision)
@@ -229,7 +228,7 @@ class Standbys:
         users, own = self._look(application)
         if own and may_fail_over(own, users, self._leader.records):
             try:
-                await self._begin(users.plan_move(own.volumes[0], "", STANDBY), origin=STANDBY)
+                await self._begin(users.plan_move(own.volumes[0], "", from_standby=True), MoveKind.FAILOVER)
             except RefusedError as error:
                 here = self._worker.snapshot(own.machine, application)
                 await self._worker.store([replace(here, error=f"its failover waits: {error}")])
@@ -243,16 +242,17 @@ class Standbys:
     async def leave_fault(self, application: str) -> None:
         """Begin the move of an application whose machine has a fault: with a last copy if one can be made."""
         users, own = self._look(application)
-        if not own or not own.copy or not (kind := fault_of(own, users, self._leader.records)):
+        if not own or not own.copy or not (fault := fault_of(own, users, self._leader.records)):
             return
         # an attempt has failed if the volumes are still here
         tried = self._attempts.setdefault((application, own.machine), {})
-        origin = "" if kind != NETWORK and "" not in tried else STANDBY
-        if origin and (not own.copy.is_fit or time.monotonic() < tried.get(origin, -PATIENCE) + PATIENCE):
+        kind = MoveKind.FAULT if fault != NETWORK and MoveKind.FAULT not in tried else MoveKind.FAULT_FAILOVER
+        is_too_soon = time.monotonic() < tried.get(kind, -PATIENCE) + PATIENCE
+        if kind.uses_standby_copy and (not own.copy.is_fit or is_too_soon):
             return
         try:
-            if await self._begin(users.plan_move(own.volumes[0], own.copy.machine, origin), True, origin):
-                tried[origin] = time.monotonic()
+            if await self._begin(users.plan_move(own.volumes[0], own.copy.machine, kind.uses_standby_copy), kind):
+                tried[kind] = time.monotonic()
         except RefusedError as error:
             here = self._worker.snapshot(own.machine, application)
             await self._worker.store([replace(here, error=f"it stays on a machine with a fault: {error}")])
@@ -261,8 +261,8 @@ class Standbys:
         """End the move with this token if it waits for a disk that fails, so that the standby copy is used."""
         await asyncio.sleep(max(LAST_COPY_SECONDS, 3 * self._took.get(application, 0.0)))
         records = self._leader.records
-        if group := [one for one in records.volumes.values() if one.token == token]:
-            self._attempts.setdefault((application, group[0].machine), {})[""] = time.monotonic()
+        if group := [one for one in records.volumes.values() if one.is_in_move(token)]:
+            self._attempts.setdefault((application, group[0].machine), {})[MoveKind.FAULT] = time.monotonic()
             changed = aborted(group, "its disk has given no last copy")
             await write_records(self._worker.etcd, records, changed, guards=[self._leader.guard])
 
@@ -278,9 +278,9 @@ class Standbys:
         """Remove a snapshot, unless its volumes have lost their data meanwhile, as only their machine can tell."""
         records = self._leader.records
         volumes = filter(None, (records.volumes.get((snapshot.source, name)) for name in snapshot.generations))
-        checks = [VolumeTask(CHECK, one.name, one.generation) for one in volumes if one.used]
-        await self._worker.do(snapshot.source, checks)
+        if used := tuple(one.identity for one in volumes if one.used):
+            await self._worker.call(snapshot.source, CheckVolumes(used))
         if snapshot in needless(Users(self._leader.records), self._leader.records):
             await self._worker.rescue(snapshot)
-            await self._worker.do(snapshot.machine, [VolumeTask(DROP_SNAPSHOTS, snapshot.application)])
+            await self._worker.call(snapshot.machine, DropSnapshots(snapshot.application))
             await self._worker.store(gone=[snapshot])

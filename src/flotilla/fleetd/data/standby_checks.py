@@ -94,7 +94,7 @@ class Readiness:
         records = self._worker.leader.records
         users = Users(records)
         copies = [(own, own.copy) for own in users.protected.values() if own.copy and own.copy.machine == machine]
-        if not (copies := [(own, copy) for own, copy in copies if not own.volumes[0].token]):
+        if not (copies := [(own, copy) for own, copy in copies if not own.volumes[0].move]):
             return
         warnings = [judge_placement(*pair, users, records) or judge_surroundings(*pair, records) for pair in copies]
         reports = await self.ask(machine, [own for own, _copy in copies], users)

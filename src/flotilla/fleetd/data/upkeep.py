@@ -14,13 +14,14 @@ import time
 from collections.abc import Callable, Coroutine, Hashable, Iterator
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
 from ... import etcd as e
 from ...common.unit.faults import DISK
-from ...messages.machine_calls import RemoveVolume, RunVolumeTasks
-from ...messages.machine_requests import INSPECT, MARK, MachineRequest, VolumeReport, VolumeTask
-from ...messages.volumes import STANDBY_RETRY, UNCHECKED, VOLUME_NAME, Volume
+from ...messages.machine_calls import RemoveVolume
+from ...messages.machine_requests import Call, MachineRequest
+from ...messages.volume_calls import InspectVolume, MarkVolumes
+from ...messages.volumes import STANDBY_RETRY, UNCHECKED, VOLUME_NAME, Marker, Volume
 from ...runtime.tasks import cancel_and_wait
 from ..leader.loop import LeaderLoop
 from .inventory import list_global_data
@@ -33,6 +34,7 @@ from .work import Worker, WorkError
 
 log = logging.getLogger(__name__)
 
+T = TypeVar("T")
 GATHER = 0.05  # least seconds between two looks at the registry
 RETRY_SECONDS = 30.0
 MEASURE_SECONDS = 3600.0
@@ -106,8 +108,8 @@ class VolumeUpkeep:
         yield from self._list_written_work()
         yield from self._list_inventory_work()
         for key, volume in list(records.volumes.items()):
-            if volume.token:
-                yield volume.token, volume.token, 1.0, partial(self._move, volume.token)
+            if move := volume.move:
+                yield move.token, move.token, 1.0, partial(self._move, move.token)
                 continue
             for machine, token in volume.leftovers.items():
                 if not records.is_gone(machine):
@@ -135,7 +137,8 @@ class VolumeUpkeep:
             one: {records.creates[records.keys.presence(one)], *shared} for one in records.presence
         }
         for volume in (one for one in records.volumes.values() if one.used and one.machine in known):
-            known[volume.machine].add((volume.name, volume.generation, volume.token, volume.application))
+            token = volume.move and volume.move.token
+            known[volume.machine].add((volume.name, volume.generation, token, volume.application))
         return {one: facts for one, facts in known.items() if self._inventories.get(one) != facts}
 
     def _list_inventory_work(self) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
@@ -170,7 +173,7 @@ class VolumeUpkeep:
 
     async def _record_written(self, volume: Volume) -> None:
         """Make the record of a volume, unless it has been moved or removed since its machine reported it."""
-        leader, report = self._leader, await self._task(volume.machine, VolumeTask(INSPECT, volume.name))
+        leader, report = self._leader, await self._call(volume, InspectVolume(volume.name))
         if report and report.exists and volume.key not in leader.records.volumes:
             await write_records(self._etcd, leader.records, [volume], guards=[leader.guard])
 
@@ -205,7 +208,7 @@ class VolumeUpkeep:
             self._next_look = min(self._next_look, time.monotonic() + OVERDUE)
             if is_overdue(own, now) and not records.is_gone(own.machine):  # also during a move, which may take hours
                 yield ("late", name), ("late", name), 0.0, partial(standbys.mark_late, name)
-            if any(one.token for one in own.volumes):
+            if any(one.move for one in own.volumes):
                 yield from self._list_deadlines(own)
                 continue
             yield from self._list_checks(own)
@@ -219,9 +222,11 @@ class VolumeUpkeep:
 
     def _list_deadlines(self, own: Protected) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
         first, machine = own.volumes[0], self._leader.records.presence.get(own.machine)
-        if machine and DISK in machine.faults and first.stopped and not first.origin and own.copy and own.copy.is_fit:
-            subject = "deadline", first.token
-            yield subject, subject, 0.0, partial(self._standbys.limit_last_copy, own.application, first.token)
+        if not first.move or not first.is_stopped or first.move.kind.uses_standby_copy:
+            return
+        if machine and DISK in machine.faults and own.copy and own.copy.is_fit:
+            subject = "deadline", first.move.token
+            yield subject, subject, 0.0, partial(self._standbys.limit_last_copy, own.application, first.move.token)
 
     def _list_checks(self, own: Protected) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
         if own.copy is None or self._leader.records.is_gone(machine := own.copy.machine):
@@ -256,16 +261,19 @@ class VolumeUpkeep:
         return started if started or not (is_coming or (application and application.lock_holder)) else None
 
     async def _move(self, token: str) -> None:
-        if group := [one for one in self._leader.records.volumes.values() if one.token == token]:
-            await Move(self._worker, token).run()
+        first = next((one for one in self._leader.records.volumes.values() if one.is_in_move(token)), None)
+        if first and first.move:
+            await Move(self._worker, first.machine, first.move).run()
             # its units are starting, and have just run on the machine that is their standby now
-            self._rests.setdefault(("check", group[0].machine), time.monotonic() + SETTLE_SECONDS)
+            self._rests.setdefault(("check", first.machine), time.monotonic() + SETTLE_SECONDS)
 
-    async def _task(self, machine: str, task: VolumeTask) -> VolumeReport | None:
-        report = await self._ask(machine, MachineRequest.of(RunVolumeTasks((task,))))
+    async def _call(self, volume: Volume, call: Call[T]) -> T | None:
+        """Return the result of a call to a volume's machine, or None after a failure."""
+        report = await self._ask(volume.machine, MachineRequest.of(call))
         if report.failure:
-            log.warning("machine %s, volume %s: %s", machine, task.name, report.failure)
-        return next(iter(report.get(RunVolumeTasks)), None)
+            log.warning("machine %s, volume %s: %s", volume.machine, volume.name, report.failure)
+            return None
+        return report.get(type(call))
 
     async def _change(self, key: Key, change: Callable[[Volume], Volume | None]) -> None:
         """Change a record as it is now, or remove it for None; return when the leader knows of it."""
@@ -276,9 +284,12 @@ class VolumeUpkeep:
 
     async def _confirm(self, volume: Volume, is_in_use: bool) -> None:
         """Mark a volume that has got data or is in use. The record of one that never came to be goes."""
-        action = MARK if is_in_use else INSPECT
         record = replace(volume.identity, id=volume.id or secrets.token_hex(8))
-        report = await self._task(volume.machine, VolumeTask(action, volume.name, volume.generation, record=record))
+        if is_in_use:
+            marked = await self._call(volume, MarkVolumes({volume.name: Marker(volume.generation, record=record)}))
+            report = marked[volume.name] if marked else None
+        else:
+            report = await self._call(volume, InspectVolume(volume.name))
         if report and report.exists and not report.empty and not is_in_use:
             return await self._confirm(volume, is_in_use=True)
         if report and report.exists and is_in_use:

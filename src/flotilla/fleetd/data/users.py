@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from ...messages.volumes import STANDBY, MovePlan, StoredSnapshot, Volume, is_folder, overlaps
+from ...messages.volumes import MovePlan, StoredSnapshot, Volume, is_folder, overlaps
 from ..leader.host import Host, counted
 from ..leader.placement import Placement
 from ..leader.records import ClusterRecords
@@ -93,9 +93,7 @@ class Users:
 
     def old_copies(self) -> list[Volume]:
         """Return the copies that moves have left, and that nobody has put to use, the oldest first."""
-        unused = (
-            one for one in self._records.volumes.values() if one.kept_until and not (one.target or self.of([one]))
-        )
+        unused = (one for one in self._records.volumes.values() if one.kept_until and not (one.move or self.of([one])))
         return sorted(unused, key=lambda one: (one.kept_until, one.key))
 
     def group(self, volume: Volume) -> list[Volume]:
@@ -166,30 +164,30 @@ class Users:
             trial.add(name, needs)
         return ""
 
-    def _obstacles(self, volumes: Sequence[Volume], names: Collection[str], origin: str) -> Iterator[str]:
+    def _obstacles(self, volumes: Sequence[Volume], names: Collection[str], from_standby: bool) -> Iterator[str]:
         records, first = self._records, volumes[0]
-        if records.is_gone(first.machine) and not origin:
+        if records.is_gone(first.machine) and not from_standby:
             hint = "bring it back, or see 'flotilla restore --help'"
             yield f"its machine {records.host_name(first.machine)} is not present: {hint}"
         for one in volumes:
-            if one.target:
-                yield f"{one.name} is moving to {records.host_name(one.target)} already: wait for that"
-            if one.machine in one.leftovers and not origin:
+            if one.move:
+                yield f"{one.name} is moving to {records.host_name(one.move.target)} already: wait for that"
+            if one.machine in one.leftovers and not from_standby:
                 yield f"the last move of {one.name} is being cleaned up: try again in a moment"
             if not names and (writers := self.list_global_users(one)):
                 yield f"{writers[0]} runs on every machine, and writes to {one.name}: copy it with 'flotilla volume cp'"
-        yield from self._obstacles_of_units(names, origin)
+        yield from self._obstacles_of_units(names, from_standby)
 
-    def _obstacles_of_units(self, names: Collection[str], origin: str) -> Iterator[str]:
+    def _obstacles_of_units(self, names: Collection[str], from_standby: bool) -> Iterator[str]:
         records = self._records
         for unit in (self.units[name] for name in names):
             if unit.needs.machine_id:
                 yield f"{unit.name} asks for its machine (MachineID=, constraints.machine_id): first take that away"
         for name in sorted({self.units[name].application for name in names}.intersection(records.applications)):
             # a release would wait for the lost machine, too
-            if (holder := records.applications[name].lock_holder) and not origin:
+            if (holder := records.applications[name].lock_holder) and not from_standby:
                 yield holder.in_progress(name)
-            if (lock := records.get_protection(name).lock) and not origin:
+            if (lock := records.get_protection(name).lock) and not from_standby:
                 yield lock
 
     def refusals(self, volumes: Sequence[Volume], later: bool = False) -> dict[str, str]:
@@ -206,18 +204,18 @@ class Users:
         others = (one for one in hosts if one.machine.id != volumes[0].machine)
         return {one.machine.id: self._refusal(volumes, names, one, later) for one in others}
 
-    def plan_move(self, volume: Volume, target: str, origin: str = "") -> MovePlan:
+    def plan_move(self, volume: Volume, target: str, from_standby: bool = False) -> MovePlan:
         """Return the move of a volume's group to a machine; for "" to its standby, else the one with the fewest units.
 
         The units count as being on that machine for later calls. Raises :class:`RefusedError`.
 
-        :param origin: as in :class:`~...common.volumes.Volume`
+        :param from_standby: whether it is a failover, which takes the standby copy as it is
         """
         volumes, own = self.group(volume), self.protection(volume)
         names, standby = self._placement.add_followers(self.of(volumes)), own.copy.machine if own and own.copy else ""
-        if obstacle := next(self._obstacles(volumes, names, origin), ""):
+        if obstacle := next(self._obstacles(volumes, names, from_standby), ""):
             raise RefusedError(f"{volume.name} cannot move: {obstacle}")
-        if origin == STANDBY and not (target := standby):
+        if from_standby and not (target := standby):
             raise RefusedError(f"{volume.name} has no standby copy: see 'flotilla volume ls'")
         refusals = self.refusals(volumes)
         if target and (why := refusals.get(target, "is not present")):
@@ -255,7 +253,7 @@ class Users:
         plans, refused, seen = [], [], set[Key]()
         for key, volume in sorted(self._records.volumes.items()):
             users = self.of([volume])
-            if key[0] != machine or key in seen or volume.target or not users:
+            if key[0] != machine or key in seen or volume.move or not users:
                 continue
             group = self.group(volume)
             seen.update(one.key for one in group)

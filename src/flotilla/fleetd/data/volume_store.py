@@ -16,15 +16,18 @@ from dataclasses import replace
 
 from ... import etcd as e
 from ...messages.data_calls import ListData
-from ...messages.machine_calls import RemoveVolume, RunVolumeTasks
-from ...messages.machine_requests import CHECK, DISCARD, INSPECT, KEEP_ASIDE, MachineReport, MachineRequest, VolumeTask
+from ...messages.machine_calls import RemoveVolume
+from ...messages.machine_requests import MachineReport, MachineRequest
+from ...messages.volume_calls import CheckVolumes, DiscardMove, InspectVolume, KeepAside
 from ...messages.volumes import (
     ASIDE,
     OLD,
     OLD_COPY_SECONDS,
     STANDBY,
+    MoveKind,
     MovePlan,
     MoveRequest,
+    MoveState,
     StoredSnapshot,
     Volume,
     VolumeStatus,
@@ -117,34 +120,25 @@ async def clear_leftover(client: e.Etcd, records: ClusterRecords, ask: Ask, volu
     """
     token = volume.leftovers[machine]
     is_in_use = (machine, volume.name) in records.volumes
-    action = KEEP_ASIDE if token.startswith(ASIDE) and not is_in_use else DISCARD
-    task = VolumeTask(action, volume.name, 0 if is_in_use else volume.generation, token.removeprefix(OLD))
-    task = replace(task, record=volume.identity)
-    if token.startswith(OLD) and not is_folder(volume.name):
-        task = replace(task, keep_as=old_copy_name(volume.name, task.token))
-    report = await ask(machine, MachineRequest.of(RunVolumeTasks((task,))))
-    until = int(time.time()) + OLD_COPY_SECONDS if task.keep_as else 0
+    call: KeepAside | DiscardMove
+    if token.startswith(ASIDE) and not is_in_use:
+        call, until = KeepAside(volume.name, volume.generation, token, volume.application), 0
+    else:
+        move = token.removeprefix(OLD)
+        keep_as = old_copy_name(volume.name, move) if token.startswith(OLD) and not is_folder(volume.name) else ""
+        call = DiscardMove(volume.name, move, 0 if is_in_use else volume.generation, keep_as)
+        until = int(time.time()) + OLD_COPY_SECONDS if keep_as else 0
+    report = await ask(machine, MachineRequest.of(call))
     copy = Volume("", machine, volume.application, used=True, kept_until=until, copy_of=volume.name, label=token)
-    kept = (replace(copy, name=one.name, size=one.size) for one in report.get(RunVolumeTasks) if one.exists)
+    kept = (replace(copy, name=name, size=size) for name, size in report.get(type(call)).items())
     await record_volumes(client, records.keys, kept)
     return report.failure
 
 
-def moving(plan: MovePlan, stopped: bool = False, origin: str = "", for_drain: bool = False) -> list[Volume]:
+def moving(plan: MovePlan, kind: MoveKind) -> list[Volume]:
     """Return the records with which a move begins."""
-    token = secrets.token_hex(8)
-    return [
-        replace(
-            one,
-            target=plan.target,
-            token=token,
-            stopped=stopped,
-            error="",
-            origin=origin,
-            for_drain=for_drain,
-        )
-        for one in plan.volumes
-    ]
+    move = MoveState.begin(kind, plan.target, secrets.token_hex(8))
+    return [replace(one, move=move, error="", fails_drain=False) for one in plan.volumes]
 
 
 class VolumeStore:
@@ -210,10 +204,8 @@ class VolumeStore:
             )
             revisions.append(await write_records(self._etcd, records, new_records, old_records))
         revisions += [await write_records(self._etcd, records, snapshots=[one]) for one in found.snapshots]
-        tasks = tuple(VolumeTask(CHECK, one.name, one.generation, record=one.identity) for one in found.unmarked)
-        return all(revisions) and not (
-            tasks and (await self._ask(machine, MachineRequest.of(RunVolumeTasks(tasks)))).failure
-        )
+        check = CheckVolumes(tuple(one.identity for one in found.unmarked))
+        return all(revisions) and not (check.records and (await self._ask(machine, MachineRequest.of(check))).failure)
 
     async def record(self, volume: Volume) -> None:
         await record_volumes(self._etcd, self._keys, [volume])
@@ -223,14 +215,14 @@ class VolumeStore:
         while True:
             records = await self.read_records()
             users, volume = Users(records), _known(records, request.machine, request.name)
-            if volume.target and request.target in ("", volume.target):
-                group = tuple(one for one in records.volumes.values() if one.token == volume.token)
-                return MovePlan(group, users.of(group), volume.target, records.host_name(volume.target))
+            if (move := volume.move) and request.target in ("", move.target):
+                group = tuple(one for one in records.volumes.values() if one.is_in_move(move.token))
+                return MovePlan(group, users.of(group), move.target, records.host_name(move.target))
             plan = users.plan_move(volume, request.target)
             if request.dry_run:
                 return plan
-            for_drain = volume.for_drain and volume.machine in records.draining
-            changed = moving(plan, for_drain=for_drain)
+            is_for_drain = volume.fails_drain and volume.machine in records.draining
+            changed = moving(plan, MoveKind.DRAIN if is_for_drain else MoveKind.REQUESTED)
             if await write_records(self._etcd, records, changed):
                 return replace(plan, volumes=tuple(changed))
 
@@ -238,8 +230,8 @@ class VolumeStore:
         """End a volume's move, if it has one. Its units start again where they were."""
         while True:
             records = await self.read_records(["volume"])
-            token = _known(records, machine, name).token
-            group = [one for one in records.volumes.values() if token and one.token == token]
+            move = _known(records, machine, name).move
+            group = [one for one in records.volumes.values() if move and one.is_in_move(move.token)]
             if not group or await write_records(self._etcd, records, aborted(group, "the move was cancelled")):
                 return
 
@@ -249,14 +241,14 @@ class VolumeStore:
         :param others: ids of machines that are about to be drained, too
         """
         while not (records := await self.read_records()).is_gone(machine):
-            if coming := [one.name for one in records.volumes.values() if one.target == machine]:
+            if coming := [one.name for one in records.volumes.values() if one.move and one.move.target == machine]:
                 hint = f"wait for that, or end it with 'flotilla volume move --cancel {coming[0]}'"
                 raise RefusedError(f"{coming[0]} is moving to {records.host_name(machine)}: {hint}")
             is_repeated = machine in records.draining
             records.draining.update(dict.fromkeys(others, "{}"))
             plans, refused = Users(records).plan_drain(machine)
-            groups = [moving(plan, for_drain=True) for plan in plans]
-            groups += ([replace(one, for_drain=one.for_drain and is_repeated)] for one in refused)
+            groups = [moving(plan, MoveKind.DRAIN) for plan in plans]
+            groups += ([replace(one, fails_drain=one.fails_drain and is_repeated)] for one in refused)
             revisions = [await write_records(self._etcd, records, group) for group in groups]
             if all(revisions):
                 return
@@ -266,11 +258,11 @@ class VolumeStore:
         while True:
             records = await self.read_records(["snapshot", "volume"])
             here = (one for one in records.volumes.values() if one.machine == machine)
-            if failed := next((one for one in here if one.for_drain and not one.token), None):
-                await write_records(self._etcd, records, [replace(failed, for_drain=False)])
+            if failed := next((one for one in here if one.fails_drain), None):
+                await write_records(self._etcd, records, [replace(failed, fails_drain=False)])
                 continue
             plans = Users(records := await self.read_records()).plan_switchovers(machine) if records.snapshots else []
-            revisions = [await write_records(self._etcd, records, moving(plan)) for plan in plans]
+            revisions = [await write_records(self._etcd, records, moving(plan, MoveKind.SWITCHOVER)) for plan in plans]
             if all(revisions):
                 return
 
@@ -301,7 +293,7 @@ class VolumeStore:
         records.protections.clear()
         users, refusals = Users(records), []
         here = [one for one in users.protected.values() if one.machine == machine]
-        for own in (one for one in here if one.application not in tried and not one.volumes[0].token):
+        for own in (one for one in here if one.application not in tried and not one.volumes[0].move):
             try:
                 if (
                     own.copy
@@ -309,13 +301,13 @@ class VolumeStore:
                     and not own.copy.has_failed_check
                     and not records.is_gone(own.copy.machine)
                 ):
-                    changed = moving(users.plan_move(own.volumes[0], own.copy.machine), stopped=True)
+                    changed = moving(users.plan_move(own.volumes[0], own.copy.machine), MoveKind.SHUTDOWN)
                     if await write_records(self._etcd, records, changed):
                         tried.add(own.application)
                     return True
             except RefusedError as error:
                 refusals.append(error)
-        if is_moving := any(one.volumes[0].token for one in here):
+        if is_moving := any(one.volumes[0].move for one in here):
             await self._await_change(prefix, listing.revision)
         elif refusals:
             raise refusals[0]
@@ -336,7 +328,7 @@ class VolumeStore:
         for copy in (one for one in records.snapshots.values() if one.is_copy and one.machine == machine):
             if name in (f"{original}.{STANDBY}" for original in copy.generations):
                 return await self._remove_copy(records, copy, name.removesuffix(f".{STANDBY}"))
-        if volume.target:
+        if volume.move:
             raise RefusedError(f"{name} is moving: wait for that, or end it with 'flotilla volume move --cancel'")
         if lock := records.get_protection(volume.application).lock:
             raise RefusedError(lock)
@@ -367,10 +359,10 @@ class VolumeStore:
         name, host, users = volume.name, records.host_name(volume.machine), Users(records)
         units, was_lost = users.list_all_users(volume), volume.missing
         if units or any(one.source == volume.machine and name in one.generations for one in records.snapshots.values()):
-            report = await self._ask(volume.machine, MachineRequest.of(RunVolumeTasks((VolumeTask(INSPECT, name),))))
+            report = await self._ask(volume.machine, MachineRequest.of(InspectVolume(name)))
             if report.failure:
                 raise RefusedError(f"{host} cannot tell what {name} holds: {report.failure}")
-            (found,) = report.get(RunVolumeTasks)
+            found = report.get(InspectVolume)
             # what has lost its data may be told to begin anew
             if units and (not (found.empty or was_lost) or found.writers):
                 raise RefusedError(f"{name} is used by {', '.join(units)}: first remove that, or take the volume out")
@@ -391,14 +383,13 @@ def aborted(group: Iterable[Volume], error: str) -> list[Volume]:
     return [
         replace(
             one,
-            target="",
-            token="",
-            stopped=False,
+            move=None,
             error=error,
-            origin="",
-            leftovers={**one.leftovers, one.target: one.token, one.machine: one.token},
+            fails_drain=move.kind is MoveKind.DRAIN,
+            leftovers={**one.leftovers, move.target: move.token, one.machine: move.token},
         )
         for one in group
+        if (move := one.move)
     ]
 
 
@@ -408,20 +399,21 @@ def moved(group: Iterable[Volume], now: float = 0.0, loss: str = "", keeps_copy:
     :param now: seconds since the epoch
     :param keeps_copy: whether the source keeps what was copied, too, for a while
     """
-    aside = format_aside_label(now)
+    aside, prefix = format_aside_label(now), OLD if keeps_copy else ""
     return [
         replace(
             one.identity,
-            machine=one.target,
+            machine=move.target,
             generation=one.generation + 1,
             used=one.used,
             size=one.size,
-            previous=tuple(sorted({*one.previous, one.machine} - {one.target})),
-            leftovers={**one.leftovers, one.machine: aside if one.origin else OLD * keeps_copy + one.token},
+            previous=tuple(sorted({*one.previous, one.machine} - {move.target})),
+            leftovers={**one.leftovers, one.machine: aside if move.kind.uses_standby_copy else prefix + move.token},
             loss=loss or one.loss,
             loss_time=int(now) if loss else one.loss_time,
             kept_until=0,
             undone=one.undone,
         )
         for one in group
+        if (move := one.move)
     ]

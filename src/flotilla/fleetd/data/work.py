@@ -10,7 +10,7 @@ import asyncio
 import logging
 import secrets
 import time
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, replace
 from functools import reduce
 from typing import Any, TypeVar
@@ -20,19 +20,10 @@ from ...common.network import Peer
 from ...common.reserved_ports import REPLICA_PORTS
 from ...messages.data_calls import DiscardStaged, InstallVolumes, StageVolumes
 from ...messages.errors import VersionError
-from ...messages.machine_calls import RunVolumeTasks
-from ...messages.machine_requests import (
-    DROP_SNAPSHOTS,
-    RECEIVE_SNAPSHOT,
-    SEND_SNAPSHOT,
-    Call,
-    MachineReport,
-    MachineRequest,
-    VolumeReport,
-    VolumeTask,
-)
+from ...messages.machine_requests import Call, MachineReport, MachineRequest
 from ...messages.protection import RestoredVolume, RestorePlan, SavedVolume
 from ...messages.releases import Release
+from ...messages.volume_calls import DropSnapshots, PromoteSnapshot, ReceiveSnapshot, SendSnapshot
 from ...messages.volumes import STANDBY, UNCHECKED, StoredSnapshot, Volume, format_aside_label
 from ...spec.deployment import Deployment
 from ...store.model import RecordError, decode_record, encode_record
@@ -52,7 +43,7 @@ class WorkError(Exception):
 
 
 def generations(volumes: Iterable[Volume]) -> dict[str, int]:
-    """Return what a task's ``volumes`` has of them."""
+    """Return each volume's generation by its name; 0 for one that nothing has used yet."""
     return {one.name: one.generation * one.used for one in volumes}
 
 
@@ -133,10 +124,6 @@ class Worker:
         """Return a machine's result of one call."""
         return (await self.request(machine, call)).get(type(call))
 
-    async def do(self, machine: str, tasks: Sequence[VolumeTask]) -> Sequence[VolumeReport]:
-        """Have a machine carry out tasks, and return a report for each."""
-        return await self.call(machine, RunVolumeTasks(tuple(tasks))) if tasks else ()
-
     async def await_fence(self, machine: str) -> None:
         """Return when a machine is present, or has surely stopped the units that must not run twice."""
         leader = self.leader
@@ -179,7 +166,7 @@ class Worker:
         await self.fill(RestorePlan(STANDBY, copy.application, filled, snapshot=copy.name), copy.name)
         await record_volumes(self.etcd, self.leader.keys, volumes)
         if len(names) == len(copy.generations):  # it may be damaged, so the next copy must not build on it
-            await self.do(copy.machine, [VolumeTask(DROP_SNAPSHOTS, copy.application)])
+            await self.call(copy.machine, DropSnapshots(copy.application))
             await self.store([StoredSnapshot(copy.application, copy.machine)])
         await self.amend(copy.key, lambda one: reduce(StoredSnapshot.without, names, one))
 
@@ -197,13 +184,10 @@ class Worker:
                 raise WorkError("another machine leads")
             await self.leader.changed_since(result.revision - 1)
 
-    async def send_snapshot(
-        self, own: Protected, target: str, units: tuple[str, ...], token: str = "", then: VolumeTask | None = None
-    ) -> None:
+    async def send_snapshot(self, own: Protected, target: str, then: PromoteSnapshot | None = None) -> None:
         """Make a snapshot of an application's volumes, have it on a second machine, and record it for both.
 
-        :param token: of a move for which this is the last copy, so that nothing may write to the volumes
-        :param then: what the target does with the snapshot
+        :param then: of a move for which this is the last copy, so that nothing may write to the volumes
         """
         name, stored = own.application, self.leader.records.snapshots
         for machine in (own.machine, target):
@@ -216,14 +200,13 @@ class Worker:
         )  # also after a restore of etcd
         # a port for each application, from the end at which machines hand out least
         port = REPLICA_PORTS[1] - sorted({one.application for one in stored.values()}).index(name)
-        task = VolumeTask("", name, token=token, port=port, password=secrets.token_hex(16), final=bool(token))
-        snapshot = f"{number:010d}-{secrets.token_hex(4)}"
-        task = replace(task, units=units, volumes=generations(own.volumes), snapshot=snapshot, keep=keep)
-        task = replace(task, content=(content := describe_snapshot(self.leader.records, own, snapshot, time.time())))
-        send = replace(task, action=SEND_SNAPSHOT, peer=await self.address(target))
-        receive = replace(task, action=RECEIVE_SNAPSHOT, peer=await self.address(own.machine))
+        snapshot, password = f"{number:010d}-{secrets.token_hex(4)}", secrets.token_hex(16)
+        content = describe_snapshot(self.leader.records, own, snapshot, time.time())
+        there, here = await self.address(target), await self.address(own.machine)
+        send = SendSnapshot(content, generations(own.volumes), there, port, password, keep, then.token if then else "")
+        receive = ReceiveSnapshot(content, here, port, password, keep, final=then is not None)
         more = [replace(then, snapshot=snapshot)] if then else []
-        await run_together(self.do(own.machine, [send]), self.do(target, [receive, *more]))
+        await run_together(self.request(own.machine, send), self.request(target, receive, *more))
         before = self.snapshot(target, name)
         obstacle = before.obstacle if before.is_copy and before.release == content.release else UNCHECKED
         new = [content, replace(content, machine=target, obstacle=obstacle, warning=before.warning)]

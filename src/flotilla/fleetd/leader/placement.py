@@ -112,7 +112,7 @@ class Placement:
     def _keep_unmoved(self) -> None:
         """Units whose volumes a drain has failed to move run on where those are."""
         for name, home in self.homes.items():
-            failed = next((one for one in home.volumes if one.for_drain and one.error), None)
+            failed = next((one for one in home.volumes if one.fails_drain and one.error), None)
             host, unit = self.hosts.get(home.machine), self.given.units[name]
             if not (failed and host and host.machine.draining) or name in self.fixed:
                 continue
@@ -135,7 +135,7 @@ class Placement:
             if home := self.homes.get(unit.name, Home()).machine:
                 self._fix(unit, home)
                 # a drain is over only when its volumes have arrived, also those that nothing else uses
-                if home in self.hosts and any(one.target for one in self.homes[unit.name].volumes):
+                if home in self.hosts and any(one.move for one in self.homes[unit.name].volumes):
                     self.hosts[home].kept.add(unit.name)
             elif target.machine in self.hosts or (target.machine and unit.needs.sticky):
                 self._fix(unit, target.machine)
@@ -156,7 +156,7 @@ class Placement:
     def _stay(self, unit: Unit, machine_id: str) -> None:
         """Note what a unit that is tied to a machine waits for there."""
         volumes = self.homes.get(unit.name, Home()).volumes
-        is_copied = machine_id in self.hosts and any(one.target for one in volumes)
+        is_copied = machine_id in self.hosts and any(one.move for one in volumes)
         if is_copied and (machine_id, unit.name) in self.given.assigns:
             # it runs on during the first copy, also on a machine that is being drained
             self.hosts[machine_id].kept.update(self.add_followers([unit.name]))
@@ -173,7 +173,7 @@ class Placement:
         home = self.homes.get(unit.name)
         if home is None:
             return unit.needs.sticky
-        if unit.needs.may_leave_data or any(one.stopped for one in home.volumes):
+        if unit.needs.may_leave_data or any(one.is_stopped for one in home.volumes):
             return False
         return home.machine == machine_id or bool(home.error)
 
@@ -274,7 +274,7 @@ class Placement:
             return "has another unit's copy of its volumes" if in_the_way else ""
         if home.machine != machine_id:
             return f"does not have {home.volumes[0].name}"
-        return "hands its volumes over" if any(one.stopped for one in home.volumes) else ""
+        return "hands its volumes over" if any(one.is_stopped for one in home.volumes) else ""
 
     def _replacer(self, name: str, needs: Requirements, host: Host) -> str:
         """The unit on the host that replaces this one, or ""; those that replace each other are left alone."""
@@ -440,7 +440,7 @@ class Placement:
         machine_id, volumes, _error = self.homes[unit.name]
         if not machine_id:
             return "", ""
-        if any(one.stopped for one in volumes):
+        if any(one.is_stopped for one in volumes):
             return machine_id, MOVING
         why = self._is_away(machine_id)
         if not why:

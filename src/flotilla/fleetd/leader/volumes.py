@@ -37,7 +37,7 @@ class Homes:
     def binding(self, unit: Unit) -> Home:
         """Return the same, but no home for a unit that may leave its data and cannot run where they are."""
         home, needs = self.recorded(unit), unit.needs
-        if not needs.may_leave_data or any(one.stopped for one in home.volumes):
+        if not needs.may_leave_data or any(one.is_stopped for one in home.volumes):
             return home
         machine = self._snap.machines.get(home.machine)
         return home if machine and not needs.peers and not Host(machine).mismatch(needs) else Home()
@@ -70,7 +70,7 @@ class Homes:
     def has_leftover(self, names: Iterable[str], machine: str) -> bool:
         """Whether a move is bringing one of these volumes to a machine, or has left a copy of it there."""
         found = (one for name in names for one in self.index.named(name))
-        return any(machine == one.target or machine in one.leftovers for one in found)
+        return any((one.move and machine == one.move.target) or machine in one.leftovers for one in found)
 
 
 def record_changes(given: SchedulerInput, homes: Homes, placed: Mapping[str, str]) -> tuple[Change, ...]:

@@ -250,7 +250,7 @@ class Rebooter:
         """Return a sentence for each volume that is leaving this machine."""
         here, found = self.machine.id, []
         for kv in (await self.etcd.prefix(self.keys.volume(here))).kvs:
-            if (volume := decode_volume(kv.key, *self.keys.split(kv.key)[1:], kv.value)).target:
+            if (volume := decode_volume(kv.key, *self.keys.split(kv.key)[1:], kv.value)).move:
                 found.append(f"{volume.name} is moving to another machine")
         return tuple(found)
 

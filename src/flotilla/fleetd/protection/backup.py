@@ -77,7 +77,9 @@ def _list_calls(run: Run) -> dict[str, SaveVolumes]:
 
 def _find_move(run: Run, volumes: Sequence[Volume]) -> str:
     now = ((one, run.records.volumes.get(one.key)) for one in volumes if one.used)
-    moved = (one.name for one, record in now if record is None or record.stopped or record.generation != one.generation)
+    moved = (
+        one.name for one, record in now if record is None or record.is_stopped or record.generation != one.generation
+    )
     return next((f"{name} has moved meanwhile: back it up again" for name in moved), "")
 
 

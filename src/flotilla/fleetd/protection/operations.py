@@ -67,7 +67,7 @@ def read_schedule(deployment: Deployment) -> Schedule:
 
 def awaits_data(records: ClusterRecords, application: str) -> bool:
     """Whether a volume that an application's services use is lost, or moving."""
-    return any(is_lost(one, records) or one.stopped for one in Users(records).list_data(application))
+    return any(is_lost(one, records) or one.is_stopped for one in Users(records).list_data(application))
 
 
 def is_suspect(record: Protection) -> bool:

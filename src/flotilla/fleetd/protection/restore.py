@@ -17,9 +17,10 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ...messages.data_calls import InstallVolumes, StageVolumes
-from ...messages.machine_requests import ENTER_POOL, Call, VolumeTask
+from ...messages.machine_requests import Call
 from ...messages.protection import COMMITTED, RESTORE, STAGED, RestorePlan
 from ...messages.service_names import short_name
+from ...messages.volume_calls import EnterPool
 from ...messages.volumes import advise_on_loss, format_aside_label
 from ...spec import order
 from ...store.model import Unit
@@ -110,8 +111,7 @@ async def _join_in_pool(run: Run, plan: RestorePlan) -> None:
     own, joined = Users(run.records).protected.get(run.name), {one.volume.key for one in plan.volumes if one.in_pool}
     if own and not (own.error or plan.left or all(one.key in joined for one in own.volumes)):
         with suppress(WorkError):  # the next standby copy tries it again, and reports why it fails
-            task = VolumeTask(ENTER_POOL, run.name, final=True, volumes=generations(own.volumes))
-            await run.worker.do(own.machine, [task])
+            await run.worker.call(own.machine, EnterPool(run.name, generations(own.volumes), final=True))
 
 
 def _describe_ended(run: Run) -> list[str]:

@@ -264,7 +264,7 @@ class _Planner:
         """Return the record that takes the place of another."""
         if old.key not in self._records.volumes:
             return old
-        if old.target:
+        if old.move:
             raise RefusedError(
                 f"{old.name} is moving: wait for that, or end it with 'flotilla volume move --cancel {old.name}'"
             )
@@ -399,7 +399,7 @@ def list_commit(records: ClusterRecords, plan: RestorePlan) -> tuple[list[Volume
     for one in (one for one in plan.volumes if not one.is_global):
         volume, old = one.volume, records.volumes.get((one.replaces, one.volume.name))
         is_taken = volume.key in records.volumes and volume.machine != one.replaces
-        if is_taken or (old.generation if old else 0) != volume.generation - 1 or (old and old.token):
+        if is_taken or (old.generation if old else 0) != volume.generation - 1 or (old and old.move):
             raise RefusedError(f"{volume.name} has moved or changed meanwhile, and nothing is replaced: try again")
         new.append(volume)
         # the record of the folder around them stands for these from now on

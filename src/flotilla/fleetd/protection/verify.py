@@ -14,9 +14,9 @@ from dataclasses import replace
 
 from ...messages.data_calls import HashSnapshot
 from ...messages.errors import VersionError
-from ...messages.machine_requests import RUN_COMMAND, VolumeTask
 from ...messages.protection import CHECK, Operation, RestorePlan
 from ...messages.releases import ROLLED_BACK, Application, Clone
+from ...messages.volume_calls import RunCommand
 from ...messages.volumes import BACKUP, STANDBY, StoredSnapshot, Verification
 from ...plan.data import own_data
 from ...plan.errors import PlanError
@@ -153,9 +153,8 @@ async def _run_checks(run: Run, copy: RestorePlan) -> None:
         await run.note(progress=f"Running the check of {service}")
         unit = f"{name_service(service, run.name, name_clone(run.name))}@1.service"
         machine = next((one for one, name in run.records.states if name == unit), "")
-        task = VolumeTask(RUN_COMMAND, unit, command=json.dumps(command))
         try:
-            if not machine or not (await run.worker.do(machine, [task]))[0].exists:
+            if not machine or not await run.worker.call(machine, RunCommand(unit, json.dumps(command))):
                 raise WorkError("it has no running container")
         except WorkError as error:
             hint = f"look at the data with 'flotilla up -p NAME --clone {run.name}', or correct verify.check"

@@ -38,7 +38,7 @@ def list_copies(records: ClusterRecords, source: Deployment) -> dict[str, Restor
     own, record = users.protected.get(name), records.get_protection(name)
     backup = None if record.has_new_target else record.backup
     if own and (here := records.snapshots.get((own.machine, name))) and here.is_of(own.volumes):
-        is_busy = any(one.token or one.missing for one in own.volumes) or record.lock
+        is_busy = any(one.move or one.missing for one in own.volumes) or record.lock
         if not (is_busy or records.is_gone(own.machine) or own.machine in records.draining):
             copies[SNAPSHOT] = _describe_snapshot(SNAPSHOT, own, own.machine, 0)
     if own and own.copy and not records.is_gone(own.copy.machine):

@@ -1,0 +1,54 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A move in etcd: what protocol 2 has stored goes on, and a fleetd of protocol 2 understands what is stored now."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from flotilla.messages.volumes import MoveKind, MovePhase, MoveState, Volume
+from flotilla.store.model import decode_volume, encode_record
+
+PREPARING, STOPPED = MovePhase
+VOLUME = Volume("data", "a", "shop", used=True)
+OLD = '{"application":"shop","machine":"a","name":"data","used":true,%s}'
+
+
+def read(text):
+    return decode_volume("volume/a/data", "a", "data", text)
+
+
+@pytest.mark.parametrize(
+    ("keys", "kind", "phase", "target"),
+    [
+        ('"target":"b","token":"t"', MoveKind.REQUESTED, PREPARING, "b"),
+        ('"stopped":true,"target":"b","token":"t"', MoveKind.REQUESTED, STOPPED, "b"),
+        ('"for_drain":true,"target":"b","token":"t"', MoveKind.DRAIN, PREPARING, "b"),
+        ('"for_drain":true,"stopped":true,"target":"b","token":"t"', MoveKind.DRAIN, STOPPED, "b"),
+        ('"stopped":true,"target":"a","token":"t"', MoveKind.POOL, STOPPED, "a"),
+        ('"origin":"standby","target":"b","token":"t"', MoveKind.FAILOVER, PREPARING, "b"),
+        ('"origin":"standby","stopped":true,"target":"b","token":"t"', MoveKind.FAULT_FAILOVER, STOPPED, "b"),
+    ],
+)
+def test_both_protocols_read_the_move_of_the_other(keys, kind, phase, target):
+    volume = read(OLD % keys)
+    assert volume == replace(VOLUME, move=MoveState(kind, phase, target, "t"))
+    assert json.loads(encode_record(volume)) == {**json.loads(OLD % keys), "move_kind": kind}
+
+
+def test_a_failed_drain_outlasts_its_move():
+    text = OLD % '"error":"no room","for_drain":true'
+    assert read(text) == replace(VOLUME, error="no room", fails_drain=True)
+    assert json.loads(encode_record(read(text))) == json.loads(text)
+
+
+@pytest.mark.parametrize("kind", MoveKind)
+def test_a_move_goes_on_alike_after_protocol_2_has_dropped_its_kind(kind):
+    volume = replace(VOLUME, move=MoveState.begin(kind, "a" if kind is MoveKind.POOL else "b", "t"))
+    assert read(encode_record(volume)) == volume
+    record = json.loads(encode_record(volume))
+    del record["move_kind"]
+    with_last_copy = kind in (MoveKind.SWITCHOVER, MoveKind.SHUTDOWN, MoveKind.FAULT)
+    assert read(json.dumps(record)).move == replace(volume.move, kind=MoveKind.REQUESTED if with_last_copy else kind)
