@@ -108,6 +108,16 @@
       run_once: true
       ignore_errors: true # noqa: ignore-errors what is wrong is part of the report
 
+    - name: Ask fleetd what needs attention
+      ansible.builtin.command:
+        argv: ["{{ hostvars[__status_machine].__flotilla_look.host.folders.commands }}/flotilla", status, --format=json]
+      register: __status_findings
+      delegate_to: "{{ __status_machine }}"
+      run_once: true
+      changed_when: false
+      failed_when: false # what is wrong is part of the report
+      check_mode: false
+
     - name: Check whether units need rebalancing
       ansible.builtin.command:
         argv: ["{{ hostvars[__status_machine].__flotilla_look.host.folders.commands }}/fleetctl", rebalance, --format=json]
@@ -138,6 +148,7 @@
           etcd: "{{ __status_etcd }}"
           machines: "{{ __status_machines }}"
           units: "{{ __status_units }}"
+          status: "{{ __status_findings }}"
           moves: "{{ __status_moves }}"
           reboots: "{{ __status_reboots }}"
           network: "{{ __status_network }}"

@@ -16,10 +16,8 @@ from ctl_runner import FLEET
 from shop import WEB, Shop
 from support.warm_python import warm_python
 
-from flotilla.client.api import Client
 from flotilla.common import codec
-from flotilla.etcd import op_put
-from flotilla.fleetd.leader.notices import Notice, Record, encode, list_new_failures, of_units, show
+from flotilla.fleetd.leader.notices import list_new_failures, of_units
 from flotilla.fleetd.releases import rollout
 from flotilla.messages import stream_calls as calls
 from flotilla.messages.overview import Answers, Figures, ServiceFigures, Usage
@@ -88,18 +86,6 @@ def test_port_stats_and_status(shop: Shop) -> None:
     assert "the figures of core-c are missing" in said
     assert [word in said for word in ("50", "20 ms")] == [True, True], said
     assert all(name in shop.ok("status") for name in ("core-a", "core-b", "core-c"))
-
-
-def test_status_says_that_a_machine_is_gone_although_another_notice_names_it(
-    shop: Shop, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    late = Notice("standby", "shop", "the standby copy of shop on core-d is late")
-    monkeypatch.setattr(Client, "notices", lambda _client: [show(late)])
-    store, record = shop.cluster.store, Record((), {"d" * 32: "core-d/192.0.2.100"})
-    shop.cluster.run(store.etcd.txn([], [op_put(store.keys.notices, encode(record))]))
-    said = shop.refused("status")
-    assert late.text in said
-    assert "machine core-d is gone" in said
 
 
 def test_an_alarm_asks_for_no_deployment_once_a_later_release_is_there(shop: Shop) -> None:

@@ -78,7 +78,7 @@ def test_all_leaves_a_machine_whose_engine_is_broken(shop: Application, lab: Lab
 
 def test_replicas_leave_an_engine_that_hangs_and_none_arrives(shop: Application, lab: Lab) -> None:
     with contextlib.ExitStack() as cleanup, leaving(shop, "hung", "engine", "1h") as sick:
-        assert f"{sick} has a docker that does not answer" in words(lab.play("status.yml", fails=True))
+        assert f"machine {sick} has a docker that does not answer" in words(lab.play("status.yml", fails=True))
         shop.flotilla("volume", "move", "data")  # the database runs on, and leaves on request
         other = Application(lab, shop.folder / "other", "other")
         cleanup.callback(other.flotilla, "down", "--yes")

@@ -20,10 +20,12 @@ from simulated import SimulatedCluster, machine
 from support.etcd import running_etcd
 from support.wait import wait_async
 
+from flotilla.etcd import op_put
 from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.cluster.remote_exec import Answer
-from flotilla.fleetd.leader.notices import Notice
+from flotilla.fleetd.leader.notices import Record, encode
+from flotilla.store.files import Cipher, FileStore
 from flotilla.store.keys import Keys
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -49,7 +51,7 @@ async def open_page(socket: Path, *flags: str, height: int = 800) -> AsyncIterat
         address = (await process.stdout.readline()).decode().strip()
         async with Browser(1400, height) as page:
             await page.open(address)
-            await page.until(LIVE)
+            await page.until(f"{LIVE} && 'read' in document.body.dataset")
             yield page
             assert page.errors == []
     finally:
@@ -61,7 +63,9 @@ async def open_page(socket: Path, *flags: str, height: int = 800) -> AsyncIterat
 async def page_of(registry: Registry, folder: Path, *flags: str, height: int = 800) -> AsyncIterator[Browser]:
     """The page for the cluster that this registry knows."""
     socket = folder / f"socket-{time.monotonic_ns()}"
-    runner = make_runner(make_app(registry, "f" * 32))
+    runner = make_runner(
+        make_app(registry, "f" * 32, files=FileStore(registry.etcd, registry.keys, Cipher(folder / "key")))
+    )
     await runner.setup()
     await web.UnixSite(runner, str(socket)).start()
     try:
@@ -123,12 +127,14 @@ async def test_the_page_drains_a_machine_and_shows_one_that_dies(
         assert [list(one.leader.records.draining) for one in machines if one.leader.leading] == [[source.id]]
 
         victim = others[1] if others[1] is not first else others[0]
+        missed = encode(Record(machines={victim.id: victim.ip}))  # as the leader's notifier writes it
+        await first.etcd.txn([], [op_put(first.keys.notices, missed)])
         known = asyncio.create_task(_gone(first, victim.id))
         await victim.die()
         await known
         seconds = await page.until(f"document.querySelector('.machine.gone h3 button')?.textContent === '{victim.ip}'")
         assert seconds < 2
-        assert "gone" in await page.js("document.querySelector('#trouble').textContent")
+        await page.until("document.querySelector('#trouble').textContent.includes('gone')")
         await page.until(f"document.querySelector('#log').textContent.includes('{victim.ip} is gone')")
 
 
@@ -193,15 +199,12 @@ async def test_what_is_wrong_comes_first(cluster: SimulatedCluster, tmp_path: Pa
     await cluster.put("mail.service", machines[7].id, active="failed", sub="failed")
     async with page_of(cluster, tmp_path) as page:
         rows = "[...document.querySelectorAll('#trouble li')].map((row) => row.textContent)"
+        await page.until(f"{rows}.length > 0")
         assert sorted(await page.js(rows)) == [
-            "mailfailedon node-8; its journal tells why",
-            "shyno machinenone of 300 machines fits: 300 lack metadata disk=<b>ssd</b>",
+            "mailfailedunit mail.service is failed on node-8",
+            "shywaitingunit shy.service is waiting: none of 300 machines fits: 300 lack metadata disk=<b>ssd</b>",
         ]
         assert not await page.js("document.body.classList.contains('named')")
-        cured = Notice("unit", "mail.service", "unit mail.service has failed on node-8: restart it", since=1)
-        await cluster.tell(cured)
-        await page.until(f"{rows}.some((row) => row.endsWith('restart it'))")
-        assert len(await page.js(rows)) == 2
 
         await page.press("/")
         for letter in "mail":

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The report of playbook status.yml: what etcd, fleet, docker and the hosts say of a cluster."""
+"""The report of playbook status.yml: what fleetd has found, and what it cannot see of etcd and of the hosts."""
 
 from __future__ import annotations
 
@@ -12,9 +12,6 @@ import errno
 import json
 import typing as t
 
-from ...module_utils._common.unit import file as unit_file
-from ...module_utils._common.unit.option import UnitOption
-from ...module_utils._common.unit.records import HAS_RUN
 from .hosts import Cluster, Controller, Host
 from .reboot import DRAINED, LOCK
 
@@ -98,49 +95,27 @@ def docker_of(result: Record | None, rules: Record | None = None) -> dict[str, t
     }
 
 
-def unit_of(unit: Record, hosts: Record, looping: Record) -> dict[str, t.Any]:
-    """A unit in short: what it is, where, and why not.
-
-    :param looping: ``looping_of`` each host
-    """
+def unit_of(unit: Record, hosts: Record) -> dict[str, t.Any]:
+    """A unit in short: what it is, where, and why not."""
     places = [
-        {
-            "host": (host := hosts.get(state["machine_id"], state["machine_id"][:8])),
-            "active": state["active"],
-            # what has ended so often is up for a moment only
-            "sub": "auto-restart" if unit["name"] in looping.get(host, ()) else state["sub"],
-        }
+        {"host": hosts.get(state["machine_id"], state["machine_id"][:8]), "sub": state["sub"]}
         for state in unit["states"]
     ]
     reason = next((state["error"] for state in unit["states"] if state["error"]), unit["reason"])
     for machine, host in hosts.items():
         reason = reason.replace(machine, host) if machine else reason
-    return {
-        "name": unit["name"],
-        "desired": unit["desired_state"],
-        "reason": reason,
-        "places": places,
-        "bad": _is_bad(unit, places),
-    }
+    return {"name": unit["name"], "desired": unit["desired_state"], "reason": reason, "places": places}
 
 
-def _is_bad(unit: Record, places: t.Sequence[Record]) -> bool:
-    """Whether a unit is not as wanted; one that is only starting may become so."""
-    if any(place["active"] == "failed" for place in places) or any(state["error"] for state in unit["states"]):
-        return True
-    if unit["desired_state"] != "launched" or "@." in unit["name"]:
-        return False
-    once = unit_file.runs_once(UnitOption(**option) for option in unit["options"])
-    if once and unit["reason"] == HAS_RUN:
-        return False
-    # between two tries: it has ended before it was up, or again and again since
-    if any(place["sub"] == "auto-restart" or (place["active"] == "inactive" and not once) for place in places):
-        return True
-    return not any(place["active"] in ("active", "activating", "reloading", "inactive") for place in places)
-
-
-def _word(place: Record) -> str:
-    return "restarting repeatedly" if place["sub"] == "auto-restart" else str(place["active"])
+def findings_of(result: Record) -> tuple[list[str], list[str]]:
+    """Return what fleetd has found wrong, and its advice, from the result of ``flotilla status --format=json``."""
+    try:
+        # of the members of etcd the playbook has a newer answer
+        found = [one for one in json.loads(result.get("stdout") or "")["problems"] if one["state"] != "silent"]
+    except (ValueError, KeyError):
+        why = result.get("stderr") or result.get("msg") or "it may be older than this collection: run site.yml"
+        return [f"fleetd gives no status: {why}"], []
+    return [one["text"] for one in found if one["is_wrong"]], [one["text"] for one in found if not one["is_wrong"]]
 
 
 def looked_at(variables: Record) -> Record:
@@ -158,7 +133,6 @@ def _host(name: str, variables: Record, there: bool, machines: Record) -> dict[s
         "id": str(seen.get("machine_id", ""))[:8],
         "in_fleet": bool(machine),
         "draining": bool(machine.get("draining")),
-        "faults": list((machine.get("faults") or {}).values()),
         "docker": docker_of(variables.get("__status_docker"), variables.get("__status_rules")) if there else {},
         "firewall_missing": bool((variables.get("__status_firewall") or {}).get("rc")),
         "user_id": int(seen.get("user_id") or 0),
@@ -173,7 +147,6 @@ def _host_problems(host: Record, fleet_answers: bool) -> t.Iterator[str]:
     if host["user_id"]:
         yield f"{host['name']} was inspected as user {host['user_id']}, not as root: set ansible_become: true"
         return
-    yield from (f"{host['name']} {text}" for text in host["faults"])
     for name in SERVICES:
         if name in host["looping"]:
             yield f"{host['name']}: {name} keeps restarting: look at journalctl -u {name}"
@@ -242,13 +215,6 @@ def _strangers(machines: t.Iterable[Record], known: t.Container[str], units: t.S
         )
 
 
-def _warnings(machines: t.Iterable[Record], names: Record) -> t.Iterator[str]:
-    """What machines say of themselves, and the one that leads of all members of etcd."""
-    for machine in machines:
-        name = names.get(machine["id"], machine["id"][:8])
-        yield from (text if text.startswith("etcd") else f"{name}: {text}" for text in machine.get("warnings") or [])
-
-
 def plan_status(
     first: Host,
     cluster: Cluster,
@@ -257,6 +223,7 @@ def plan_status(
     etcd: Record,
     machines: Record,
     units: Record,
+    status: Record,
     moves: Record | None = None,
     reboots: Record | None = None,
     advice: t.Sequence[str] = (),
@@ -269,6 +236,7 @@ def plan_status(
     :arg etcd: result of ``flotilla.cluster.etcd_cluster_info``
     :arg machines: result of ``flotilla.cluster.fleet_machine_info``
     :arg units: result of ``flotilla.cluster.fleet_unit_info``
+    :arg status: result of ``flotilla status --format=json``
     :arg moves: result of ``fleetctl rebalance --format=json``
     :arg reboots: result of ``flotilla.cluster.etcd_kv_info`` for the notes of ``reboot.yml``
     :arg advice: of ``flotilla.cluster.cluster_plan``
@@ -281,8 +249,6 @@ def plan_status(
     by_id = {machine["id"]: machine for machine in machines.get("machines") or []}
     hosts = [_host(name, gathered[name], name in there, by_id) for name in gathered]
     names = {str(looked_at(gathered[name]).get("machine_id")): name for name in gathered}
-    looping = {host["name"]: host["looping"] for host in hosts}
-    judged = [unit_of(unit, names, looping) for unit in units.get("units") or []]
     problems = [*_failed(etcd, "etcd"), *(f"etcd: {text}" for text in etcd.get("problems") or [])]
     problems += [*_failed(machines, "fleet"), *([] if machines.get("failed") else _failed(units, "fleet"))]
     for host in hosts:
@@ -292,16 +258,13 @@ def plan_status(
         problems += _strangers(by_id.values(), names, units.get("units") or [])
     problems += [*_failed(reboots or {}, "etcd"), *_reboot_problems(hosts, (reboots or {}).get("data") or {})]
     links, of_network = network_of(network)
-    problems += [] if machines.get("failed") else of_network
-    for unit in judged:
-        if unit["bad"]:
-            states = ", ".join(f"{_word(place)} on {place['host']}" for place in unit["places"]) or "on no machine"
-            problems.append(f"unit {unit['name']} is {states}" + (f": {unit['reason']}" if unit["reason"] else ""))
+    wrong, fleetd_advice = findings_of(status)
+    problems += [] if machines.get("failed") else [*of_network, *wrong]
     return StatusPlan(
         problems=problems,
         advice=[
             *advice,
-            *_warnings(by_id.values(), names),
+            *fleetd_advice,
             *(
                 f"{name}: {text}"
                 for name in there
@@ -311,7 +274,7 @@ def plan_status(
         ],
         members=list(etcd.get("members") or []),
         hosts=hosts,
-        units=judged,
+        units=[unit_of(unit, names) for unit in units.get("units") or []],
         links=links,
         time=f"{datetime.datetime.fromtimestamp(moment, datetime.UTC):%Y-%m-%d %H:%M} UTC",
     )

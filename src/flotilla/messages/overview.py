@@ -107,12 +107,36 @@ class MachineView:
 
 
 @dataclass(frozen=True)
+class Problem:
+    """Something that needs attention.
+
+    :ivar text: one sentence, with the fix
+    :ivar summary: what viewers get in its place, as a program's output may hold a password
+    :ivar is_wrong: whether something is down or unprotected now; else it is advice, on its way, or just over
+    :ivar state: of the machine, member of etcd or replica that it is about, such as "gone"; else ""
+    :ivar machine: an id; for a unit only if that runs on all machines
+    """
+
+    text: str
+    summary: str = ""
+    is_wrong: bool = False
+    state: str = ""
+    application: str = ""
+    unit: str = ""
+    machine: str = ""
+
+
+@dataclass(frozen=True)
 class Overview:
-    """All applications, or the one that was asked for. ``etcd`` says of each member whether it answers."""
+    """All applications with the cluster's ``problems``, or the one that was asked for.
+
+    ``etcd`` says of each member whether it answers.
+    """
 
     applications: tuple[ApplicationView, ...] = ()
     machines: tuple[MachineView, ...] = ()
     etcd: Mapping[str, bool] = field(default_factory=dict)
+    problems: tuple[Problem, ...] = ()
 
 
 class Usage(NamedTuple):

@@ -16,7 +16,7 @@ from ...client.session import err, out
 from ...common import codec
 from ...common.unit.api import error_message
 from ...messages.errors import CtlError
-from ...messages.overview import FAILED, ApplicationView, Figures, Overview, ReplicaView, Usage
+from ...messages.overview import FAILED, ApplicationView, Figures, Overview, Problem, ReplicaView, Usage
 from ...messages.service_names import explain_unknown, short_name
 from ..fleetctl.table import render, to_json
 from .context import Context
@@ -24,12 +24,6 @@ from .context import Context
 T = TypeVar("T")
 
 _SECONDS = 30.0
-#: The states in which a replica needs nobody.
-_WELL = ("running", "completed", "scheduled", "exited", "stopped")
-_MACHINE_HINTS = {
-    "gone": "switch it on, or drain it if it is gone for good",
-    "faulty": "'fleetctl list-machines' says why",
-}
 
 
 def print_records(context: Context, records: Sequence[Mapping[str, object]], rows: Sequence[Sequence[object]]) -> None:
@@ -156,29 +150,13 @@ def _summarise(application: ApplicationView) -> list[object]:
 
 
 def status_command(context: Context) -> int:
-    """Exit with 1 if anything needs attention. Notices come first, as a machine has them without a quorum too."""
-    attention = [str(one["text"]) for one in context.session.client.notices()]
+    """Exit with 1 if anything needs attention. Without a quorum a machine still has its notices."""
     try:
         overview = _fetch(context, Overview, "/overview")
     except CtlError as error:
-        overview, attention = Overview(), [*attention, f"the cluster does not answer: {error}"]
-    # a notice comes only when a problem has lasted
-    attention += [
-        f"machine {one.name} is {one.state}: {_MACHINE_HINTS[one.state]}"
-        for one in overview.machines
-        if one.state in _MACHINE_HINTS
-    ]
-    attention += [
-        f"etcd {url} does not answer: see whether its machine is on, and 'systemctl status etcd' there"
-        for url, answers in overview.etcd.items()
-        if not answers
-    ]
-    attention += [
-        f"{one.name} of {application.name} is {one.state}{f': {one.reason}' * bool(one.reason)}"
-        for application in overview.applications
-        for one in application.replicas
-        if one.state not in _WELL and application.releases[0].state not in ("deploying", "rolling-back")
-    ]
+        notices = (Problem(str(one["text"])) for one in context.session.client.notices())
+        overview = Overview(problems=(Problem(f"the cluster does not answer: {error}", is_wrong=True), *notices))
+    attention = [one.text for one in overview.problems]
     if context.as_json:
         sys.stdout.write(to_json({**asdict(overview), "attention": attention}))
         return int(bool(attention))

@@ -155,7 +155,7 @@ def _routes(
     access: AccessHandlers,
 ) -> dict[str, Handler]:
     logs, sockets = Logs(units.registry, apps, streams.hub), WebSockets(units.registry, apps)
-    secrets, overviews = SecretHandlers(apps), Overviews(units.registry, apps)
+    secrets, overviews = SecretHandlers(apps), Overviews(units.registry, apps, units.notices)
     return {
         "": _nothing,
         "/units": _resource("units", GET=units.list_units),

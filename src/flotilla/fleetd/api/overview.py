@@ -5,30 +5,42 @@
 
 from __future__ import annotations
 
+import time
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from aiohttp import web
 
 from ...messages.errors import CtlError
 from ...messages.figures import ReadFigures
-from ...messages.overview import Overview, ServiceFigures
+from ...messages.overview import Overview, Problem, ServiceFigures
 from ...messages.releases import Application, Release, StoredUnit
 from ...messages.service_names import choose_services, explain_missing, require_application, short_name
 from ...plan.addresses import list_addresses
+from ..leader.notices import Notice
 from ..releases import observe, overview
 from ..streams.figures import gather_figures
 from .answers import ApiError
 from .applications import Applications, read_name
+from .attention import list_problems
 from .bodies import record_answer
 from .guard import get_client, require_access
 from .registry import Registry
 
 
-class Overviews:
-    """The handlers."""
+def _may_see(problem: Problem) -> bool:
+    """A client that is confined to some applications sees theirs, and the states of machines and of etcd."""
+    client = get_client()
+    if problem.application or problem.unit:
+        return client.sees_all or client.sees(problem.application)
+    return client.sees_all or bool(problem.state)
 
-    def __init__(self, registry: Registry, applications: Applications) -> None:
-        self._registry, self._applications = registry, applications
+
+class Overviews:
+    """The handlers. ``notices`` gives what people have been told of."""
+
+    def __init__(self, registry: Registry, applications: Applications, notices: Callable[[], Sequence[Notice]]) -> None:
+        self._registry, self._applications, self._notices = registry, applications, notices
 
     async def _read_release(self, history: Application) -> Release:
         current = history.current
@@ -51,8 +63,10 @@ class Overviews:
                 list_addresses(await self._read_release(history), machines) if "addresses" in request.query else []
             )
             applications.append(overview.describe_application(records, history, units.get(history.name, ()), addresses))
+        problems = list_problems(records, applications, self._notices(), time.time()) if wanted is None else ()
+        listed = tuple(overview.list_machines(records))
         return record_answer(
-            Overview(tuple(applications), tuple(overview.list_machines(records)), records.etcd_members)
+            Overview(tuple(applications), listed, records.etcd_members, tuple(filter(_may_see, problems)))
         )
 
     async def get_figures(self, request: web.Request) -> web.Response:

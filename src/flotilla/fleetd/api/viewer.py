@@ -68,6 +68,11 @@ def _keep_of_notices(notices: list[dict[str, Any]]) -> list[dict[str, Any]]:
     return [{"kind": one["kind"], "since": one["since"], "text": one["summary"]} for one in notices]
 
 
+def _keep_of_problems(problems: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    keep = _record("summary is_wrong state application unit machine")
+    return [{**keep(one), "text": _show(one.get("summary", HIDDEN))} for one in problems]
+
+
 _UNIT = _record("name currentState desiredState machineID", options=_keep_options, moved=_hide, reason=_hide)
 _STATE = _record(
     "name machineID systemdActiveState systemdLoadState systemdSubState unstarted updating",
@@ -145,6 +150,7 @@ RESOURCES: dict[str, Filter | None] = {
         ),
         machines=_record("id name address state replicas"),
         etcd=_each(_show),
+        problems=_keep_of_problems,
     ),
     "records": _keep_of_records,
     "releases": _HISTORY,

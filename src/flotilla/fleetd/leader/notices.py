@@ -11,8 +11,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from ...common.reserved_ports import VRRP_GROUP
@@ -60,6 +60,8 @@ class Notice:
     """Seconds for which it has to be seen before anybody is told."""
     public: bool = False
     """Whether the text has only our own words, names and figures. What a program has printed may hold a password."""
+    is_advice: bool = field(default=False, compare=False)
+    """Whether nothing is down or unprotected for it now."""
 
     @property
     def summary(self) -> str:
@@ -86,14 +88,18 @@ class Record:
     """Every member of etcd, and whether it answers."""
     failures: Mapping[str, str] = field(default_factory=dict)
     """For each application, the token of the last failed release that the command was told of."""
+    let_go: tuple[str, ...] = ()
+    """Ids of the present machines that an operator has drained. ``reset.yml`` removes their drains as they leave."""
 
 
 def encode(record: Record) -> str:
-    notices = [{name: value for name, value in asdict(one).items() if name != "lasts"} for one in record.notices]
+    stored = ("kind", "machine", "public", "since", "subject", "text")
+    notices = [{name: getattr(one, name) for name in stored} for one in record.notices]
     return json.dumps(
         {
             "etcd": dict(record.etcd),
             **({"failures": dict(record.failures)} if record.failures else {}),
+            **({"let_go": record.let_go} if record.let_go else {}),
             "machines": dict(record.machines),
             "notices": notices,
             "told": dict(record.told),
@@ -119,9 +125,8 @@ def decode(text: bytes | str) -> Record:
             for one in value["notices"]
         )
         answering = {url: answers is True for url, answers in value.get("etcd", {}).items()}
-        return Record(
-            notices, _texts(value["machines"]), _texts(value["told"]), answering, _texts(value.get("failures", {}))
-        )
+        failures, let_go = _texts(value.get("failures", {})), tuple(map(_line, value.get("let_go", ())))
+        return Record(notices, _texts(value["machines"]), _texts(value["told"]), answering, failures, let_go)
     except (ValueError, KeyError, TypeError, AttributeError):
         return Record()
 
@@ -172,12 +177,13 @@ def of_this_machine(machine: Machine, refusal: str, problem: str) -> Iterator[No
         yield Notice("machine", f"{machine.id} cut off", text, lasts=SOON)
 
 
-def missed(known: Mapping[str, str], records: ClusterRecords) -> dict[str, str]:
-    """Names and addresses of machines that are to be there, by id. One that an operator has drained is let go.
+def missed(known: Mapping[str, str], records: ClusterRecords, let_go: Collection[str] = ()) -> dict[str, str]:
+    """Return names and addresses of the machines that are to be there, by id. One that an operator has drained is not.
 
-    A machine that drains itself to reboot writes who did it, and is missed when it does not return.
+    :param let_go: as :class:`Record` has it
     """
-    gone = {key: place for key, place in known.items() if records.is_gone(key) and records.draining.get(key) != "{}"}
+    absent = (key for key in known if records.is_gone(key))
+    gone = {key: known[key] for key in absent if not (records.is_let_go(key) or key in let_go)}
     return gone | {machine.id: _place(machine) for machine in records.presence.values()}
 
 
@@ -203,8 +209,9 @@ def _of_warning(machine_id: str, legend: str, warning: str) -> Notice:
     """What follows the first number changes from hour to hour. Whoever leads speaks for etcd, not for its machine."""
     subject = re.split(r"\s\d", warning)[0]
     if subject.startswith("etcd"):
-        return Notice("etcd", subject, warning, public=True)
-    return Notice("machine", f"{machine_id} {subject}", f"machine {legend}: {warning}", machine_id, public=True)
+        return Notice("etcd", subject, warning, public=True, is_advice=True)
+    text = f"machine {legend}: {warning}"
+    return Notice("machine", f"{machine_id} {subject}", text, machine_id, public=True, is_advice=True)
 
 
 def list_double_holders(records: ClusterRecords) -> Iterator[Notice]:
@@ -337,7 +344,7 @@ def list_cut_runs(records: ClusterRecords) -> Iterator[Notice]:
                 f" had finished: see 'flotilla -p {application} logs {job}', and repeat it with 'flotilla start' if"
                 " need be"
             )
-            yield Notice("job", f"{name} cut {moment}", text, public=True)
+            yield Notice("job", f"{name} cut {moment}", text, public=True, is_advice=True)
 
 
 def of_backups(records: ClusterRecords, now: float) -> Iterator[Notice]:
@@ -358,7 +365,7 @@ def of_backups(records: ClusterRecords, now: float) -> Iterator[Notice]:
             text = f"the backup of {name} was due at {time_text(record.backup_due)}, and {newest}"
             yield Notice("release", f"{name} backup overdue", f"{text}: run 'flotilla -p {name} backup'", public=True)
         if record.warning and record.backup_due:
-            yield Notice("release", f"{name} backups", f"{name}: {record.warning}")
+            yield Notice("release", f"{name} backups", f"{name}: {record.warning}", is_advice=True)
 
 
 def _list_standby_problems(one: StoredSnapshot, records: ClusterRecords) -> Iterator[Notice]:
@@ -406,7 +413,7 @@ def of_volumes(records: ClusterRecords) -> Iterator[Notice]:
     for (machine, name), volume in records.volumes.items():
         if volume.loss:
             subject = f"{volume.application} failover {volume.loss_time}"
-            yield Notice("release", subject, f"{volume.application or name} {volume.loss}")
+            yield Notice("release", subject, f"{volume.application or name} {volume.loss}", is_advice=True)
         if volume.missing:
             text = (
                 f"{records.host_name(machine)} has lost the volume {name}: {advise_on_loss(name, volume.application)}"

@@ -24,8 +24,8 @@ from ...runtime.clock import now
 from ...store.presence import Presence
 from . import alarms
 from . import notices as n
-from .job_notices import of_jobs
 from .loop import LeaderLoop
+from .problems import list_certain
 
 log = logging.getLogger(__name__)
 
@@ -167,25 +167,20 @@ class Notifier:
             await self._look_at_machine()
             self._of_cluster = n.remembered(record.notices, now())
         records = self._leader.records
-        machines = n.missed(record.machines, records)
+        machines = n.missed(record.machines, records, record.let_go)
         answering = await self._leader.etcd.answering()
         problems = [
-            *n.of_machines(machines, records),
+            *list_certain(records, machines, answering, time.time()),
             *n.list_double_holders(records),
             *n.of_units(records),
-            *n.list_cut_runs(records),
-            *of_jobs(records, time.time()),
-            *n.of_backups(records, time.time()),
-            *n.of_volumes(records),
-            *n.of_releases(records),
-            *n.of_etcd(answering, records.broken),
             *n.of_command(self._presence.machine, self._failures),
             *n.of_heartbeat(self._presence.machine, self._heartbeat_problem),
         ]
         away = [machine for machine in machines if records.is_gone(machine)]
         self._of_cluster = n.observe(self._of_cluster, problems, now(), time.time(), away)
         told, failures = self._told or (record.told, record.failures)
-        record = n.Record(n.due(self._of_cluster, records.presence), machines, told, answering, failures)
+        let_go = tuple(sorted(filter(records.is_let_go, records.presence)))
+        record = n.Record(n.due(self._of_cluster, records.presence), machines, told, answering, failures, let_go)
         is_free = self._sending is None or self._sending.done()
         if await self._write(record) and self._command and is_free and now() >= self._retry_at:
             # a command that hangs must not keep the list from being made

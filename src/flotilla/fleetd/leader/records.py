@@ -38,6 +38,9 @@ from .written import tie_to_written
 
 log = logging.getLogger(__name__)
 
+#: The records of an operator's drain: one that keeps volumes on the machine, as for a reboot, and one that moves them.
+KEEPING_DRAIN, MOVING_DRAIN = "{}", '{"volumes":"move"}'
+
 
 class ClusterRecords:
     """Records with their revisions, of all keys below the prefix or of those that were loaded.
@@ -149,6 +152,14 @@ class ClusterRecords:
     def is_gone(self, machine: str) -> bool:
         """Whether the machine has no presence record; one that cannot be read is one."""
         return self.keys.presence(machine) not in self.creates
+
+    def is_let_go(self, machine: str) -> bool:
+        """Whether an operator has drained a machine. One that drains itself to reboot is expected back."""
+        return self.draining.get(machine) in (KEEPING_DRAIN, MOVING_DRAIN)
+
+    def is_vacated(self, machine: str) -> bool:
+        """Whether a machine is drained of its data too, and so of its standby copies."""
+        return self.draining.get(machine) == MOVING_DRAIN
 
     def get_protection(self, application: str) -> Protection:
         """Return the record of an application's copies, or an empty one."""

@@ -122,8 +122,9 @@ class ReleaseStore:
         return {number: one for number in numbers if (one := await self.release(application.name, number))}
 
     async def read_records(self) -> ClusterRecords:
-        """Return all that people are shown of applications."""
-        return ClusterRecords(self.keys, (await self._read("volume", "snapshot", "protection", "job"))[0])
+        """Return all that people are shown of the cluster."""
+        kinds = ("assign", "member", "volume", "snapshot", "protection", "job", "cut")
+        return ClusterRecords(self.keys, (await self._read(*kinds))[0])
 
     async def summaries(self) -> list[ApplicationSummary]:
         """Return all applications by name."""

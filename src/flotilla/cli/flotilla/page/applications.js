@@ -6,7 +6,7 @@ const REFRESH = 15;
 const LOG_LINES = 1000;
 const WELL = ["running", "completed", "scheduled", "exited"];
 
-const view = { applications: null, name: "", chosen: "", stop: null, figures: null, timer: 0, readAt: 0 };
+const view = { applications: null, problems: [], name: "", chosen: "", stop: null, figures: null, timer: 0, nextRead: 0 };
 
 const minute = (seconds) => new Date(seconds * 1000).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" });
 const ago = (seconds) => {
@@ -34,7 +34,7 @@ const jobsOf = ({ replicas = [] }) => replicas.filter((one) => one.schedule);
 const servedBy = ({ replicas = [] }) => replicas.filter((one) => !one.schedule && one.state !== "completed");
 const hasFailed = ({ last_run: run }) => Boolean(run) && !["running", "succeeded"].includes(run.result);
 const hasFailedRelease = ({ releases: [latest] }) => ["rolled-back", "rolling-back", "failed"].includes(latest.state);
-const isWrong = (one) => hasFailedRelease(one) || jobsOf(one).some(hasFailed) || servedBy(one).some(({ state }) => !WELL.includes(state));
+const isWrong = (one) => hasFailedRelease(one) || view.problems.some(({ application, is_wrong: is }) => is && application === one.name);
 
 function link({ url }) {
   return /^https?:\/\/[^*]+$/.test(url) ? h("a", { href: url, target: "_blank", rel: "noreferrer", textContent: url.replace(/^https:\/\//, "") }) : url;
@@ -223,16 +223,19 @@ function choose(name) {
   if (name) $("application-title").focus();
 }
 
-/** Read the applications anew: soon after a change of the records, but at most once a second. */
+/** Read the overview anew: soon after a change of the records, but at most once a second, and less often if it is slow. */
 function readSoon() {
   view.timer ||= setTimeout(async () => {
-    Object.assign(view, { timer: 0, readAt: Date.now() });
+    const begun = Date.now();
+    Object.assign(view, { timer: 0, nextRead: begun + 1000 });
     try {
-      view.applications = records.application.size ? (await (await ask("GET", `${API}/overview?addresses=1`)).json()).applications ?? [] : [];
+      const { applications = [], problems = [] } = await (await ask("GET", `${API}/overview?addresses=1`)).json();
+      Object.assign(view, { applications, problems, nextRead: begun + Math.max(1000, 5 * (Date.now() - begun)) });
     } catch { return; } // that the connection is lost is told above
+    drawTroubles();
     drawApplications();
     document.body.dataset.read = "";
-  }, Math.max(view.readAt + 1000 - Date.now(), 0));
+  }, Math.max(view.nextRead - Date.now(), 0));
 }
 
 setInterval(() => {

@@ -207,25 +207,13 @@ function facts() {
 
 const day = (seconds) => new Date(seconds * 1000).toLocaleDateString(undefined, { dateStyle: "medium" });
 
-/** What is wrong, the worst first: what is seen here, in fleet's own words as soon as it has some, and what else it tells. */
+/** What fleetd has found wrong, each with what it is about and what a click on that opens. */
 function troubles() {
-  const notices = new Set(records.notices.notices.map(({ text }) => text)), problems = [];
-  const add = (subject, word, text, target, words) => {
-    const told = [...notices].find((notice) => words.every((one) => notice.includes(one)));
-    notices.delete(told);
-    problems.push({ subject, word, text: named(told ?? text), target });
-  };
-  for (const id of Object.keys(records.notices.machines).filter(isGone)) {
-    const left = tiles.get(id)?.units.childElementCount;
-    add(machineName(id), "gone", left ? `${left} of its units are not on other machines yet` : "its units are on other machines", id, [id, "is gone"]);
-  }
-  for (const [id, { faults }] of records.presence) for (const [kind, text] of Object.entries(faults ?? {})) add(machineName(id), `${kind} fault`, text, id, [machineName(id), text]);
-  for (const [url, answers] of Object.entries(records.notices.etcd)) if (!answers) add("etcd", "silent", `the member ${url} does not answer`, "", [url]);
-  for (const mark of document.querySelectorAll(".unit.bad")) {
-    const { key, name, word, reason, machine } = mark.place;
-    if (word !== LOST) add(short(name), word, reason || `on ${machineName(machine)}; its journal tells why`, key, [`unit ${name} `]);
-  }
-  return problems.concat([...notices].map((text) => ({ subject: "notice", word: "", text: named(text) })));
+  return view.problems.map(({ text, state = "", application, unit, machine }) => {
+    const target = unit ? [unit, machine].filter(Boolean).join(" ") : machine;
+    const subject = unit ? short(unit) : machine ? machineName(machine) : application ?? (state ? "etcd" : "notice");
+    return { subject, word: state, text, target: marks.has(target) || tiles.has(target) ? target : "" };
+  });
 }
 
 function drawTroubles() {
@@ -422,7 +410,6 @@ function draw() {
   for (const name of units) for (const place of drawn.get(name) ?? []) machines.add(place.machine);
   for (const id of machines) drawMachine(id);
   facts();
-  drawTroubles();
   readSoon();
   filter();
   drawDetail();

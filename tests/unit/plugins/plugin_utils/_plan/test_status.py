@@ -45,7 +45,10 @@ def unit(name="web.service", active="active", sub="running", machine="core-01", 
     return {"name": name, "desired_state": "launched", "reason": "", "states": states, "options": [], **more}
 
 
-ONCE = [{"section": "Service", "name": "Type", "value": "oneshot"}]
+def found(*problems):
+    """The result of the command that asks fleetd, from text, whether it is wrong, and state."""
+    listed = [dict(zip(("text", "is_wrong", "state"), one, strict=True)) for one in problems]
+    return {"rc": int(bool(listed)), "stdout": json.dumps({"problems": listed})}
 
 
 @pytest.fixture
@@ -60,6 +63,7 @@ def seen():
             "etcd": {"problems": [], "members": [{"name": "core-01"}]},
             "machines": {"machines": machines},
             "units": {"units": [unit()]},
+            "status": found(),
         }
     )
 
@@ -69,7 +73,7 @@ def test_a_cluster_in_order(seen):
     assert status["problems"] == []
     assert status["members"] == [{"name": "core-01"}]
     assert status["hosts"][0]["docker"]["running"] == 2
-    assert status["units"][0]["places"] == [{"host": "core-01", "active": "active", "sub": "running"}]
+    assert status["units"][0]["places"] == [{"host": "core-01", "sub": "running"}]
 
 
 def unreachable(seen):
@@ -106,33 +110,18 @@ def lost_machine(seen):
     del seen["machines"]["machines"][1]
 
 
-def failed_unit(seen):
-    seen["units"]["units"] = [unit(active="failed", sub="failed")]
+def found_by_fleetd(seen):
+    seen["status"] = found(("web-1 of shop is failed", True, "failed"), ("etcd x does not answer", True, "silent"))
 
 
-def homeless_unit(seen):
-    seen["units"]["units"] = [unit(states=[], reason="no machine has metadata disk=ssd")]
-
-
-def unit_in_a_loop(seen):
-    """Well on one machine, ends again and again on the other."""
-    both = unit()["states"] + unit(active="activating", sub="auto-restart", machine="core-02")["states"]
-    seen["units"]["units"] = [unit(states=both)]
-
-
-def job_that_never_ran(seen):
-    error = "db.service, which it needs, did not start"
-    seen["units"]["units"] = [unit("job.service", active="inactive", sub="dead", options=ONCE, error=error)]
+def without_status(seen):
+    seen["status"] = {"rc": 1, "stdout": "", "stderr": "no such socket"}
 
 
 def restarted(name, times, seconds):
     """What a host says of a service that was restarted so often, the last time so many seconds ago."""
     text = f"5000.25 9000.00\nNRestarts=0\nId=ssh.service\n\nNRestarts={times}\nExecMainStartTimestampMonotonic="
     return {"rc": 0, "stdout": f"{text}{(5000 - seconds) * 1000000}\nId={name}\n"}
-
-
-def unit_that_is_up_between_two_failures(seen):
-    seen["hostvars"]["core-01"]["__status_restarts"] = restarted("web.service", 29, 4)
 
 
 def fleetd_that_ends_again_and_again(seen):
@@ -153,10 +142,6 @@ def no_root(seen):
     seen["hostvars"]["core-01"]["__status_docker"] = {"rc": 1, "stdout": "", "stderr": "permission denied"}
 
 
-def stopped_unit(seen):
-    seen["units"]["units"] = [unit(active="inactive", sub="dead")]
-
-
 @pytest.mark.parametrize(
     ("spoil", "problems"),
     [
@@ -167,9 +152,8 @@ def stopped_unit(seen):
         (sick_etcd, ["etcd: core-02 does not answer"]),
         (without_fleet, ["fleet does not answer: no such socket"]),
         (lost_machine, ["core-02 is not in the fleet"]),
-        (failed_unit, ["unit web.service is failed on core-01"]),
-        (unit_in_a_loop, ["unit web.service is active on core-01, restarting repeatedly on core-02"]),
-        (unit_that_is_up_between_two_failures, ["unit web.service is restarting repeatedly on core-01"]),
+        (found_by_fleetd, ["web-1 of shop is failed"]),
+        (without_status, ["fleetd gives no status: no such socket"]),
         (
             fleetd_that_ends_again_and_again,
             ["core-02: fleet.service keeps restarting: look at journalctl -u fleet.service"],
@@ -183,9 +167,6 @@ def stopped_unit(seen):
             ],
         ),
         (no_root, ["core-01 was inspected as user 1000, not as root: set ansible_become: true"]),
-        (stopped_unit, ["unit web.service is inactive on core-01"]),
-        (job_that_never_ran, ["unit job.service is inactive on core-01: db.service, which it needs, did not start"]),
-        (homeless_unit, ["unit web.service is on no machine: no machine has metadata disk=ssd"]),
     ],
 )
 def test_what_is_wrong_is_told_once(seen, spoil, problems):
@@ -193,27 +174,9 @@ def test_what_is_wrong_is_told_once(seen, spoil, problems):
     assert cluster_status(**seen, now=NOW)["problems"] == problems
 
 
-@pytest.mark.parametrize(
-    "fine",
-    [
-        unit("web@.service", states=[]),
-        unit(desired_state="inactive", states=[]),
-        unit("job.service", active="inactive", sub="dead", options=ONCE),
-        unit("job.service", active="inactive", sub="dead", options=ONCE, reason="has run to completion"),
-        # its machine is lost, and it is not run again
-        unit("job.service", states=[], options=ONCE, reason="has run to completion"),
-        unit("job.service", active="inactive", sub="dead", desired_state="loaded"),
-        unit(active="activating", sub="start"),
-    ],
-)
-def test_not_everything_has_to_run(seen, fine):
-    seen["units"]["units"] = [fine]
-    assert cluster_status(**seen, now=NOW)["problems"] == []
-
-
 @pytest.mark.parametrize(("times", "seconds"), [(2, 4), (29, 90)])
-def test_a_unit_that_has_come_through_is_well(seen, times, seconds):
-    seen["hostvars"]["core-01"]["__status_restarts"] = restarted("web.service", times, seconds)
+def test_a_service_that_has_come_through_is_well(seen, times, seconds):
+    seen["hostvars"]["core-01"]["__status_restarts"] = restarted("fleet.service", times, seconds)
     assert cluster_status(**seen, now=NOW)["problems"] == []
 
 
@@ -248,7 +211,7 @@ def test_a_host_of_etcd_alone_needs_no_fleet_and_no_docker(seen):
 
 
 def test_what_will_fail_is_told_by_machines_and_for_members_that_are_none(seen):
-    seen["machines"]["machines"][0]["warnings"] = ["the disk of / is 90% full", "etcd 3.4.23 is older"]
+    seen["status"] = found(("core-01: the disk of / is 90% full", False, ""), ("etcd 3.4.23 is older", False, ""))
     seen["hostvars"]["core-02"]["__status_member"] = {"findings": ["the certificate x expires on 2027-01-02"]}
     status = cluster_status(**seen, advice=["core-03 runs fleet"], now=NOW)
     assert status["problems"] == []

@@ -1,0 +1,111 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What needs attention: fleetd's one judgement, as the command shows it."""
+
+import json
+import time
+from dataclasses import replace
+
+from release_cluster import SECONDS
+from shop import WEB, Shop
+from support.wait import wait
+
+from flotilla.common import codec
+from flotilla.etcd import op_put
+from flotilla.fleetd.api import viewer
+from flotilla.fleetd.api.attention import list_problems
+from flotilla.fleetd.leader.notices import Notice, Record, decode, encode, missed
+from flotilla.fleetd.leader.records import ClusterRecords
+from flotilla.messages.overview import Overview, Problem
+from flotilla.store.keys import Keys
+from flotilla.store.model import LAUNCHED, Machine, Target, Unit, UnitState
+
+A, GONE = "a" * 32, "d" * 32
+
+
+def make_records(*states: UnitState) -> ClusterRecords:
+    """Return a cluster of one machine with a plain unit for each state."""
+    records = ClusterRecords(Keys("/t/"))
+    records.presence[A], records.creates[records.keys.presence(A)] = Machine(A, name="core-a"), 1
+    for state in states:
+        records.units[state.name] = unit = Unit(state.name, (), LAUNCHED)
+        records.targets[state.name] = Target(A)
+        records.states[A, state.name] = replace(state, hash=unit.hash)
+    return records
+
+
+def make_state(name: str, active: str, sub: str, error: str = "") -> UnitState:
+    return UnitState(f"{name}.service", A, "", "loaded", active, sub, LAUNCHED, error=error)
+
+
+def judge(records: ClusterRecords, *notices: Notice) -> list[tuple[str, bool]]:
+    return [(one.text, one.is_wrong) for one in list_problems(records, (), notices, time.time())]
+
+
+def test_plain_units_are_judged_as_replicas_are() -> None:
+    records = make_records(
+        make_state("well", "active", "running"),
+        make_state("coming", "activating", "start"),
+        make_state("failed", "failed", "failed"),
+        make_state("looping", "activating", "auto-restart"),
+        make_state("refused", "inactive", "dead", "db.service did not start"),
+    )
+    records.units["shy.service"] = Unit("shy.service", (), LAUNCHED)
+    records.targets["shy.service"] = Target(reason="no machine has metadata disk=ssd")
+    assert judge(records) == [
+        ("unit failed.service is failed on core-a", True),
+        ("unit looping.service is restarting on core-a", True),
+        ("unit refused.service is failed on core-a: db.service did not start", True),
+        ("unit shy.service is waiting: no machine has metadata disk=ssd", True),
+        ("unit coming.service is starting on core-a", False),
+    ]
+
+
+def test_a_problem_that_has_become_a_notice_is_told_once() -> None:
+    records = make_records(make_state("mail", "failed", "failed"), make_state("crashing", "active", "running"))
+    records.places[""] = {GONE: "core-d/192.0.2.100"}
+    told = judge(
+        records,
+        Notice("machine", f"{GONE} gone", "machine core-d/192.0.2.100 is gone"),
+        Notice("unit", "mail.service", "restart mail"),
+        Notice("unit", "crashing.service", "restart crashing"),
+        Notice("release", "shop standby", "this is just over"),
+    )
+    assert told[0][0].startswith("machine core-d is gone: switch it on")
+    assert told[1:] == [("restart mail", True), ("restart crashing", True), ("this is just over", False)]
+
+
+def test_a_fault_is_wrong_and_a_warning_is_advice() -> None:
+    records = make_records()
+    records.presence[A] = Machine(A, "192.0.2.1", name="core-a", faults={"disk": "is full"}, warnings=("it is old",))
+    assert judge(records) == [("machine core-a is full", True), ("machine core-a/192.0.2.1: it is old", False)]
+
+
+def test_a_viewer_gets_no_words_of_a_program() -> None:
+    body = json.dumps(codec.encode(Overview(problems=(Problem("web is failed: hunter2", "web is failed", True),))))
+    shown = codec.decode(Overview, json.loads(viewer.restrict("overview", body.encode())))
+    assert shown.problems == (Problem("web is failed", "web is failed", True),)
+
+
+def test_a_machine_that_was_drained_and_reset_is_not_missed() -> None:
+    """reset.yml removes the drain right after the machine has gone, and so mostly before the leader looks."""
+    record = decode(encode(Record(machines={GONE: "core-d/192.0.2.100"}, let_go=(GONE,))))
+    assert list(missed(record.machines, make_records(), record.let_go)) == [A]
+
+
+def test_the_command_shows_what_fleetd_has_found(shop: Shop) -> None:
+    shop.up(1)
+    assert "Nothing needs attention." in shop.ok("status")
+    store, record = shop.cluster.store, Record((), {GONE: "core-d/192.0.2.100"})
+    shop.cluster.run(store.etcd.txn([], [op_put(store.keys.notices, encode(record))]))
+    assert "machine core-d is gone" in shop.refused("status")
+    for machine in shop.cluster.machines:
+        shop.cluster.run(shop.cluster.api.set_drain(machine.id, True))
+
+    def list_wrong_units() -> set[str]:
+        said = json.loads(shop.refused("status", "--format=json"))
+        assert said["attention"] == [one["text"] for one in said["problems"]]
+        return {one["unit"] for one in said["problems"] if one["is_wrong"] and one["application"] == "shop"}
+
+    wait("replicas without a machine", SECONDS, lambda: list_wrong_units() == set(WEB), pause=0.1)
