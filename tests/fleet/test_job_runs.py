@@ -7,18 +7,24 @@ import json
 import time
 from dataclasses import dataclass, field
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from fakes import FakeMachine
 from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
+from test_operations import BACKUP, DB
+from test_running_jobs import read_notices
 from test_stale_states import JOB, deploy_job
 
 from flotilla.fleetd.agent import job_runs
 from flotilla.fleetd.agent.job_runs import JobRuns, RefusedError
+from flotilla.fleetd.host.systemd import ActiveState
 from flotilla.fleetd.leader.job_notices import GRACE, of_jobs
+from flotilla.fleetd.protection.requests import Requests
 from flotilla.messages.overview import CUT, FAILED, SUCCEEDED, TIMED_OUT
+from flotilla.messages.protection import make_request
 from flotilla.store.jobs import judge_end
 
 TIMER = "shop-job.timer"
@@ -138,3 +144,36 @@ def test_a_schedule_that_never_comes_is_refused(shop: Shop) -> None:
 )
 def test_only_its_own_note_says_that_a_run_has_succeeded(note: str, result: str) -> None:
     assert judge_end(note, "a1")[0] == result
+
+
+def test_a_restore_lets_a_run_finish_and_puts_off_the_next_one(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(job_runs, "LATE_SECONDS", 0)
+    cluster, job, install = shop.cluster, Job(shop), ("a", "install-volumes", True)
+    services = {"db": {"image": "db", "volumes": ["data:/data"]}, "job": {"image": "job"}}
+    ours = {"job": {"schedule": "daily"}, "backup": BACKUP}
+    file = {"name": "shop", "services": services, "volumes": {"data": None}, "x-flotilla": ours}
+    (shop.folder / "compose.yaml").write_text(json.dumps(file))
+    cluster.volumes["a"] = {"shop_data"}
+    shop.ok("up")
+    shop.ok("backup")
+    systemd, job.next_run = job.machine.systemd, time.time() + 5
+    systemd.starting.add(JOB)
+    cluster.call(lambda: systemd.on_state(JOB, ActiveState("", "activating", "start")))
+    job.begin("a1")
+    cluster.held.add(install)
+    cluster.run(Requests(cluster.api.etcd, cluster.api.keys, cluster.api.ask).submit(make_request("shop", "restore")))
+    wait("its next time", SECONDS, lambda: time.time() > job.next_run + 5)
+    assert (install in cluster.tasks, DB in cluster.running(), read_notices(shop)) == (False, True, [])
+
+    systemd.starting.clear()
+    cluster.call(lambda: systemd.on_state(JOB, ActiveState("", "inactive", "dead")))
+    with mock.patch.object(job_runs, "LATE_SECONDS", 3600):
+        job.end("a1", "success 0")
+    wait("the exchange", SECONDS, lambda: install in cluster.tasks)
+    with pytest.raises(RefusedError, match="a backup or a restore"):
+        job.begin("a2")
+    cluster.held.clear()
+    shop.await_operation()
+    starts = shop.starts(JOB)
+    job.look()
+    assert shop.starts(JOB) == starts + 1

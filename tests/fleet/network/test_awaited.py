@@ -16,6 +16,7 @@ from flotilla import etcd as e
 from flotilla.common.config import Config
 from flotilla.common.network import STARTING, STOPPING, AwaitedReplica, Endpoints
 from flotilla.common.unit.records import MOVING
+from flotilla.messages.protection import Operation, Protection
 from flotilla.runtime.tasks import cancel_and_wait
 from flotilla.store.model import Target, Unit, UnitState, encode_record, encode_state, encode_target, encode_unit
 from flotilla.supervisor.network import awaited
@@ -75,6 +76,13 @@ async def test_a_replica_is_awaited_through_its_move_until_it_is_up(machine: Mac
     assert machine.list_awaited() == {"web"}
     await machine.put({"endpoints/b": encode_record(Endpoints((replace(there, state=WEB.state),)))})
     assert (machine.list_awaited(), machine.awaited.own) == (set(), ())
+
+
+async def test_a_replica_that_a_backup_has_paused_is_awaited(machine: Machine) -> None:
+    operation = Operation("", "backup", "token", 0, stopped=(WEB.unit,))
+    await machine.put({UNIT_KEY: STOPPED, "protection/": encode_record(Protection("", operation=operation))})
+    await machine.awaited.add_if_wanted(LEASE)
+    assert machine.list_awaited() == {"web"}
 
 
 async def test_a_replica_that_a_user_has_stopped_is_not_awaited(machine: Machine) -> None:

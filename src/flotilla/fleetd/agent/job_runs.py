@@ -22,6 +22,7 @@ from ...common.unit.name import name_timer
 from ...messages.overview import RUNNING, JobRun
 from ...store.jobs import JobRecord, judge_end, take_over
 from ...store.model import LAUNCHED, Assignment, Unit, decode_all, encode_record
+from ...store.pauses import read_pause
 from ..host import calendar
 from ..host.systemd import SystemdError
 from .agent import Agent
@@ -100,13 +101,17 @@ class JobRuns:
             record, now = await self._read(name), time.time()
             if record.invocation == invocation:  # a request that is repeated
                 return
+            application = Unit(name, assigned.wanted[name].options).application
+            is_paused, still = await read_pause(assigned.etcd, assigned.keys, application, name_timer(name))
+            if is_paused:  # the run stays due
+                raise RefusedError("a backup or a restore has stopped its services; a scheduled run follows after that")
             record = self._end_run(name, record) if record.is_running else record
             record = replace(record, invocation=invocation, last=JobRun(RUNNING, int(now), machine=assigned.machine_id))
             if timer := self._find_timer(name):
                 record = replace(record, timer=timer.revision, due=await self._compute_due(timer, now))
             guard = e.if_mod(assigned.keys.assign(assigned.machine_id, name), assigned.revisions.get(name, 0))
-            if not await self._write(name, record, guard):
-                raise RefusedError("the job is being changed or moved")
+            if not await self._write(name, record, guard, still):
+                raise RefusedError("the job is being changed, moved or paused")
 
     async def _has_ended(self, name: str) -> bool:
         """Ask systemd: its signal of a start may come later than the unit's request."""

@@ -154,6 +154,8 @@ class Operations:
             await self._attempt(run, Run.read_release) or await self._attempt(run, self._works[run.operation.kind])
         ]
         errors += [await self._attempt(run, Run.start_services)] if run.operation.stopped and run.may_start else []
+        if not run.may_start:
+            await run.stop_timers()
         error = "; ".join(filter(None, (run.operation.error, *errors)))
         done = replace(
             run.operation, ended=time.time(), error=error, progress="", plan=replace(run.operation.plan, lines=())

@@ -176,15 +176,28 @@ class Run:
             (self.records.units[name] for name in names if name in self.records.units), self.deployment
         )
 
-    def _list_running_jobs(self) -> list[str]:
-        jobs = {one.name for one in self.list_units() if one.is_job}
-        return [one.name for one in self.records.states.values() if one.name in jobs and one.active == "activating"]
+    def _list_running_jobs(self, units: Iterable[Unit]) -> list[str]:
+        """A scheduled run is recorded before it begins, and so earlier than its unit's state."""
+        records, jobs = self.records, {one.name for one in units if one.is_job}
+        begun = (key for key, one in records.jobs.items() if one.is_running and key in records.states)
+        active = (key for key, one in records.states.items() if one.active == "activating")
+        return sorted({name for _machine, name in (*begun, *active) if name in jobs})
+
+    async def await_jobs(self, choose: Callable[[], Iterable[Unit]]) -> None:
+        """Return when none of the chosen units is a job in the middle of a run, however long that takes."""
+        if running := self._list_running_jobs(choose()):
+            await self.note(progress=f"Waiting for the end of the job {name_replica(self.name, running[0])}")
+            await self.wait_until(lambda: not self._list_running_jobs(choose()))
 
     async def stop_services(self, choose: Callable[[], Iterable[Unit]] | None = None) -> None:
-        """Stop all services, or the chosen units, each before those that it depends on. Running jobs may finish."""
+        """Stop all services, or the chosen units, each before those that it depends on. Running jobs may finish.
+
+        Timers run on, as a stop would cut their job's run and drop those that are due. Machines begin no run of a
+        timer that the operation lists as stopped, and make it up afterwards.
+        """
         while True:
             await self.await_release()
-            key, units = self.records.keys.application(self.name), (choose or self.list_units)()
+            key, units = self.records.keys.application(self.name), [*(choose or self.list_units)()]
             names = {
                 *self.operation.stopped,
                 *(one.name for one in units if one.desired == LAUNCHED and not one.is_job),
@@ -196,11 +209,15 @@ class Run:
                 replace(self.record, operation=operation), e.if_mod(key, self.records.mod(key))
             ):
                 break
-        await self._stop([name for name in names if name.endswith(".timer")])
-        if not await self.wait_until(lambda: not self._list_running_jobs(), JOB_FINISH_SECONDS):
-            raise WorkError(f"the job {self._list_running_jobs()[0]} is still running: try again when it has ended")
-        for step in reversed(self._list_steps(names)):
+        if not await self.wait_until(lambda: not self._list_running_jobs(units), JOB_FINISH_SECONDS):
+            job = name_replica(self.name, self._list_running_jobs(units)[0])
+            raise WorkError(f"the job {job} is still running: try again when it has ended")
+        for step in reversed(self._list_steps(name for name in names if not name.endswith(".timer"))):
             await self._stop(step)
+
+    async def stop_timers(self) -> None:
+        """Keep the paused jobs from running after the operation, which leaves their services stopped."""
+        await self._set_state([name for name in self.operation.stopped if name.endswith(".timer")], LOADED)
 
     async def _stop(self, names: Sequence[str]) -> None:
         seconds = STOP_SECONDS + max(

@@ -3,9 +3,9 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Tells a replica that is being updated, restarted or moved from one that is down.
 
-A machine that stops a healthy replica whose unit is still launched records it as awaited, together with its endpoints.
-It takes that back when the replica is up again, or is known not to come. A crash, a failed health check and a dead
-machine leave no such record.
+A machine that stops a healthy replica whose unit is still launched, or only paused, records it as awaited, together
+with its endpoints. It takes that back when the replica is up again, or is known not to come. A crash, a failed health
+check and a dead machine leave no such record.
 """
 
 from __future__ import annotations
@@ -26,7 +26,18 @@ from ...common.atomic_file import write_atomic
 from ...common.network import AWAIT_SECONDS, READY, AwaitedReplica, Endpoints
 from ...common.unit.records import KEPT, lacks_place
 from ...runtime.tasks import cancel_and_wait
-from ...store.model import LAUNCHED, RecordError, Target, Unit, UnitState, decode_state, decode_target, decode_unit
+from ...store.model import (
+    LAUNCHED,
+    LOADED,
+    RecordError,
+    Target,
+    Unit,
+    UnitState,
+    decode_state,
+    decode_target,
+    decode_unit,
+)
+from ...store.pauses import read_pause
 from .leases import Lease
 from .registry import Registry
 from .view import View
@@ -44,6 +55,7 @@ class Placement:
 
     :ivar machine: that is to run it; "" while it is on its way
     :ivar state: on that machine
+    :ivar is_paused: whether a backup or a restore has stopped it, and is to start it again
     """
 
     unit: Unit | None
@@ -51,11 +63,12 @@ class Placement:
     machine: str = ""
     state: UnitState | None = None
     revision: int = 0
+    is_paused: bool = False
 
     @property
     def is_wanted(self) -> bool:
         """Whether it is to run all the time, and has a machine or is about to get one."""
-        if self.unit is None or self.unit.desired != LAUNCHED or self.unit.is_job:
+        if self.unit is None or not (self.unit.desired == LAUNCHED or self.is_paused) or self.unit.is_job:
             return False
         reason = self.target.reason
         return self.unit.is_global or reason.startswith(KEPT) or not lacks_place(self.machine, reason)
@@ -76,7 +89,13 @@ async def read_placement(registry: Registry, name: str) -> Placement:
     units, targets = result.ranges
     unit = next((decode_unit(kv.key, name, kv.value) for kv in units), None)
     target = next((decode_target(kv.key, kv.value) for kv in targets), Target())
-    return Placement(unit, target, target.machine, revision=result.revision)
+    found = Placement(unit, target, target.machine, revision=result.revision)
+    if unit is None or unit.desired != LOADED:
+        return found
+    is_paused, _guard = await read_pause(registry.etcd(), keys, unit.application, name)
+    if not is_paused and not (await registry.etcd().txn([e.if_mod(keys.unit(name), units[0].mod)], [])).succeeded:
+        return await read_placement(registry, name)  # the pause has ended between the two reads
+    return replace(found, is_paused=is_paused)
 
 
 def with_awaited(view: View, replicas: tuple[AwaitedReplica, ...]) -> View:
