@@ -16,12 +16,13 @@ import pytest
 
 from flotilla.messages.volume_calls import PromoteSnapshot, SendSnapshot
 from flotilla.messages.volumes import StoredSnapshot
-from flotilla.node import pool, snapshot_tasks, storage, volume_tasks
+from flotilla.node import new_volumes, pool, snapshot_tasks, storage, volume_tasks
 from flotilla.node.storage import Marker, Storage
 
 PROGRAMS = {
     "btrfs": """case "$2 $3" in
         "subvolume snapshot") [ "$4" = -r ] && shift; cp -a "$4" "$5" ;;
+        "subvolume create") mkdir "$4" ;;
         "subvolume delete") rm -r "$4" ;;
         "get -ts") echo ro=true ;; esac""",
     "docker": """for name; do :; done; folder=$MACHINE/volumes/$name
@@ -35,7 +36,7 @@ PROGRAMS = {
     "umount": 'rm "$MACHINE/mounted" "$MACHINE/read-only"',
     # btrfs refuses a device that it still has elsewhere as read-only
     "mount": '! grep -qs "/live-1/.* /dev/loop7 " "$MACHINE"/proc/*/mountinfo && touch "$MACHINE/mounted"',
-    **dict.fromkeys(("systemctl", "sync"), ""),
+    **dict.fromkeys(("systemctl", "sync", "mkfs.btrfs"), ""),
 }
 
 
@@ -90,3 +91,32 @@ def test_the_machine_that_a_volume_has_left_takes_it_back_from_its_last_copy() -
     volume.remove()
     snapshot_tasks.promote(PromoteSnapshot("shop", "failover", {"shop_data": 3}, snapshot="1-a"))
     assert (Storage("shop_data").folder / "rows").read_text() == "1 2"
+
+
+def create_in_pool(*names: str) -> list[Storage]:
+    for name in names:
+        Storage(name).create().chmod(0o750)
+    new_volumes.pool_new_volumes(None, ["shop", "image", "", *names])
+    return [*map(Storage, names)]
+
+
+def test_new_volumes_and_the_copies_that_replace_them_share_one_subvolume() -> None:
+    (data,), (uploads,) = create_in_pool("shop_data"), create_in_pool("shop_uploads")
+    assert (data.subvolume.parent, data.folder.stat().st_mode & 0o777) == (pool.POOL / "shop", 0o750)
+    (data.folder / "rows").write_text("bad")
+    (data.provide_incoming().folder / "rows").write_text("restored")
+    data.set_aside("aside-1", "shop")
+    data.install(Marker(2))
+    (moved := Storage("shop_moved")).provide_incoming(application="shop")
+    moved.install(Marker(2))
+    assert {Storage(name).subvolume for name in ("shop_data", "shop_moved")} == {uploads.subvolume}
+    texts = [(Storage(name).folder / "rows").read_text() for name in ("shop_data", "shop_data.aside-1")]
+    assert (texts, data.incoming().path) == (["restored", "bad"], None)
+
+
+def test_a_kernel_without_btrfs_is_left_without_a_pool(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pool, "_is_there", lambda: False)
+    monkeypatch.setattr(pool, "_image", lambda: tmp_path / "pool.img")
+    incoming = Storage("shop_data").provide_incoming(application="shop")
+    assert (incoming.folder.is_dir(), incoming.subvolume, pool.read_snapshots()) == (True, None, [])
+    assert (pool.UNIT.exists(), (tmp_path / "pool.img").exists()) == (False, False)

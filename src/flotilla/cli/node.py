@@ -57,6 +57,11 @@ VERBS = {
     "fetch-image": Command("...node.image_transfer:fetch_image", "copy an image from a machine that has it", "NAME"),
     "kept-images": Command("...node.machine_request:kept_images", "list the images that stored releases need"),
     "machine-request": Command("...node.machine_request:machine_request", "answer the request on standard input"),
+    "pool-new-volumes": Command(
+        "...node.new_volumes:pool_new_volumes",
+        "put volumes that no container has yet into the pool",
+        "APPLICATION IMAGE USER VOLUME...",
+    ),
     "unsaved-volumes": Command("...node.inventory:print_unsaved", "list the data that are in no backup"),
     "volume-archive": Command(
         "...node.volume_tasks:volume_archive",

@@ -120,6 +120,7 @@ class ReceiveVolumes(Call[None]):
     """Copy what the source of a move serves. The final copies become the volumes, with these ``generations``.
 
     :ivar old_copies: those of earlier moves that the machine may remove to make room, the oldest first
+    :ivar pooled: the application of each volume that goes into the pool if it can, for the snapshots of backups
     """
 
     name = "receive-volumes"
@@ -132,6 +133,7 @@ class ReceiveVolumes(Call[None]):
     password: str = field(repr=False)
     final: bool = False
     old_copies: tuple[str, ...] = ()
+    pooled: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The pool: a btrfs file system for the volumes that need snapshots.
+"""The pool: a btrfs file system for the volumes of applications with a standby or with backups.
 
 If ``POOL`` is not on btrfs already, a sparse file beside the engine's own volumes is mounted there. An application has
 ``POOL/NAME/live-*``, a subvolume with a folder for each of its volumes, so that one snapshot has them all from one
@@ -48,7 +48,7 @@ _IS_IN_USE = f'grep -qs "^[0-9]* [0-9]* [0-9:]* /[^ ].* - btrfs $(findmnt -n -o 
 # Without copy-on-write between snapshots, and without a second page cache, a database commits half again as fast.
 _UNIT_TEXT = """\
 [Unit]
-Description=File system of the volumes that have a standby copy
+Description=File system of the volumes that have snapshots
 RequiresMountsFor={image} {pool}
 ConditionPathExists={image}
 Before=docker.service fleet.service
@@ -116,22 +116,42 @@ def _make(image: Path) -> None:
     output("systemctl", "enable", "--quiet", UNIT.name)
 
 
+def _unmake(image: Path) -> None:
+    """Remove a pool that has never been mounted. Each boot and each inventory would fail on it."""
+    run("systemctl", "disable", "--quiet", UNIT.name)
+    run("systemctl", "reset-failed", UNIT.name)
+    for path in (UNIT, _IMAGE_LINK, image):
+        path.unlink(missing_ok=True)
+
+
 def mount(create: bool = False) -> None:
     """Have the pool mounted. Without ``create`` it has to exist."""
     if create and not shutil.which("btrfs"):
         raise CtlError("lacks btrfs-progs: run site.yml")
     POOL.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with POOL.with_suffix(".lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with POOL.with_suffix(".lock").open("w") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
         if _is_there() and not (UNIT.exists() and os.statvfs(POOL).f_flag & os.ST_RDONLY):
             return
+        is_new = create and not _image().exists()
         if create:
             _make(_image())
         done = run("systemctl", "restart", UNIT.name)
         if not _is_there():
+            if is_new:
+                _unmake(_image())
             hint = "it needs btrfs and loop devices in the kernel, or a disk with btrfs mounted there"
             why = reason(done) if done.returncode else "its file is gone"
             raise CtlError(f"cannot mount {POOL} ({why}): see 'journalctl -u {UNIT.stem}'; {hint}")
+
+
+def can_take(size: int) -> bool:
+    """Return whether so many bytes fit into the pool, which is made if need be. Not every kernel can have one."""
+    try:
+        mount(create=True)
+    except CtlError:
+        return False
+    return not os.statvfs(POOL).f_flag & os.ST_RDONLY and measure_room(POOL) >= size
 
 
 def free_bytes() -> int:
@@ -162,6 +182,17 @@ def folder_of(application: str) -> Path:
         raise CtlError(f"{application!r} is not the name of an application")
     (folder := POOL / application).mkdir(mode=0o700, exist_ok=True)
     return folder
+
+
+@contextlib.contextmanager
+def lock(folder: Path) -> Iterator[None]:
+    """Keep others waiting who add volumes to an application's folder, or remove some."""
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
 
 
 def snapshot_path(application: str, name: str) -> Path:
@@ -246,15 +277,11 @@ def remove_data(folder: Path) -> None:
     """Remove the folder of a volume, and its subvolume with the last one."""
     if not folder.parent.exists():
         return
-    lock = os.open(folder.parent, os.O_RDONLY)
-    try:
-        fcntl.flock(lock, fcntl.LOCK_EX)  # of several that go at the same time, none would be the last
+    with lock(folder.parent.parent):  # of several that go at the same time, none would be the last
         if {*folder.parent.glob("*")} <= {folder}:  # somebody may have wiped it
             delete(folder.parent)
         elif folder.exists():
             shutil.rmtree(folder)
-    finally:
-        os.close(lock)
 
 
 def trim() -> None:

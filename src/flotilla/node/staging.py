@@ -84,12 +84,15 @@ def _make_folders(plan: RestorePlan) -> dict[str, Path]:
     folders, needed = {}, dict[int, int]()
     for one in plan.volumes:
         name = one.volume.name
-        folder = _locate_subvolume(plan) / name if one.in_pool else Storage(name).incoming().create().resolve()
-        folder.mkdir(exist_ok=True)
+        size = Storage(one.source.name).size() if plan.origin == VOLUME else one.source.size
+        if one.in_pool:
+            (folder := _locate_subvolume(plan) / name).mkdir()
+        else:  # what returns from its own application's backup is going to be backed up again; a clone is not
+            is_own = plan.origin == BACKUP and one.volume.application == plan.application
+            incoming = Storage(name).provide_incoming(application=plan.application if is_own else "", size=size)
+            folder = incoming.folder.resolve()
         folders[name], disk = folder, folder.stat().st_dev
-        needed[disk] = needed.get(disk, 0) + (
-            Storage(one.source.name).size() if plan.origin == VOLUME else one.source.size
-        )
+        needed[disk] = needed.get(disk, 0) + size
         pool.require_room(folder, needed[disk])
     return folders
 

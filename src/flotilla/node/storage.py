@@ -27,7 +27,18 @@ from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..common.unit.records import SYSTEM_FOLDERS
 from ..messages.errors import CtlError
-from ..messages.volumes import MARKER, UNRECORDED, VOLUME_NAME, Marker, Volume, is_bind, is_folder, overlaps
+from ..messages.volumes import (
+    ASIDE,
+    MARKER,
+    UNRECORDED,
+    VOLUME_NAME,
+    Marker,
+    Volume,
+    is_bind,
+    is_folder,
+    is_old_copy,
+    overlaps,
+)
 from . import pool
 from .dumps import escape_glob
 from .foreign_containers import describe_foreign
@@ -144,6 +155,29 @@ class Storage:
             pool.remove_data(before)
         self.path = folder
         self.note_entry()
+
+    def _find_subvolume(self, folder: Path) -> Path | None:
+        """Return the subvolume in an application's folder that has most of its volumes, not counting copies."""
+        links = (one for one in self.entry.parent.parent.glob(f"*/{self.entry.name}") if one.is_symlink())
+        own = (one for one in links if f".{ASIDE}" not in one.parent.name and not is_old_copy(one.parent.name))
+        found = [place for one in own if (place := one.readlink().parent).parent == folder and place.exists()]
+        return max(sorted(found), key=found.count, default=None)
+
+    def join_pool(self, application: str, name: str = "") -> None:
+        """Put a new volume, which no container has yet, beside the other volumes of an application in the pool.
+
+        :param name: that it is going to have, if it is an incoming copy
+        """
+        with pool.lock(folder := pool.folder_of(application)):
+            if (subvolume := self._find_subvolume(folder)) is None:
+                subvolume = folder / f"live-{secrets.token_hex(8)}"
+                output("btrfs", "--quiet", "subvolume", "create", str(subvolume))
+            place = subvolume / (name or self.name)
+            # a volume that was set aside may still have the plain name
+            place = place.with_name(f"{place.name[:240]}.{secrets.token_hex(4)}") if place.exists() else place
+            output("cp", "--archive", "--no-target-directory", str(self.folder), str(place))
+            output("sync", "--file-system", str(place))
+            self.link(place)
 
     def note_entry(self) -> None:
         """Let :class:`StorageWithoutEngine` find it."""
@@ -296,6 +330,18 @@ class Storage:
             f"{os.path.realpath(self.name)}.{word}" if is_folder(self.name) else f"{word}.{digest(self.name)}"
         )
 
+    def provide_incoming(self, upload: str = "", application: str = "", size: int = 0) -> Storage:
+        """Return its :meth:`incoming` copy, which is made if it is missing. A volume in the pool stays there.
+
+        :param application: in whose part of the pool a new copy of ``size`` bytes lies, if that has room; "" for none
+        """
+        incoming = self.incoming(upload)
+        is_new, application = incoming.path is None, self.subvolume.parent.name if self.subvolume else application
+        incoming.create()
+        if is_new and application and self.is_plain and not is_folder(self.name) and pool.can_take(size):
+            incoming.join_pool(application, self.name)
+        return incoming
+
     def check_free(self) -> None:
         """Raise CtlError if a copy cannot take its place without replacing something."""
         if not self.is_empty():
@@ -383,7 +429,12 @@ class Storage:
             self.remove()
         self.create(like=incoming.folder)
         self.mark(replace(marker, complete=False))
-        os.rename(incoming.folder, self.folder)
+        if incoming.subvolume:
+            exchange(self.entry, incoming.entry)
+            self._look()
+            self.note_entry()
+        else:
+            os.rename(incoming.folder, self.folder)
         output("sync", "--file-system", str(self.folder))
         self.mark(marker)
         self.incoming(upload).remove()

@@ -134,7 +134,8 @@ def _unlink_shared(folder: Path) -> None:
 
 def _make_room(folder: Path, size: int, name: str, old_copies: Sequence[str] = ()) -> None:
     """Have so many bytes free at a volume's folder, if need be by removing old copies. Raises CtlError."""
-    free, needed = shutil.disk_usage(folder).free, size + RESERVE
+    free = pool.free_bytes() if folder.is_relative_to(pool.POOL) else shutil.disk_usage(folder).free
+    needed = size + RESERVE
     if free >= needed:
         return
     copies = (one for one in map(Storage, old_copies) if one.path and not one.containers(writable=False))
@@ -286,8 +287,8 @@ def _receive_into(storage: Storage, served: ServedVolume, call: calls.ReceiveVol
             return
         storage.remove()
     storage.check_free()
-    incoming = storage.incoming()
-    folder = incoming.create()
+    incoming = storage.provide_incoming(application=call.pooled.get(name, ""), size=served.size)
+    folder = incoming.folder
     if not call.final:
         _make_room(folder, served.size - incoming.size(), name, call.old_copies)
     password = _private_file(name, "password", f"{call.password}\n")
@@ -379,7 +380,7 @@ def volume_archive(_session: Session, arguments: list[str]) -> int:
                 with pool.hold(snapshot.path) as held:
                     return _run_tar(held / snapshot.get_folder(name), "--create", "--sparse", ".")
             case ["import", name, token]:
-                return _run_tar(Storage(name).incoming(token).create(), "--extract", "--preserve-permissions")
+                return _run_tar(Storage(name).provide_incoming(token).folder, "--extract", "--preserve-permissions")
     except OSError as error:
         raise CtlError(f"cannot {arguments[0]} {arguments[1]}: {error}") from None
     raise UsageError("give export NAME, export-standby NAME APPLICATION, or import NAME TOKEN")

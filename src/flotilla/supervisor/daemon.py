@@ -71,6 +71,7 @@ from .network.rules import BridgePort
 from .network.silence import Silence
 from .network.system import Job, ThreadPerCall
 from .network.view import View
+from .new_volumes import NewVolumes
 from .replicas import Replicas
 from .streams import Streams
 from .vitals import Vitals
@@ -120,7 +121,7 @@ class Supervisor:
         self._awaited = AwaitedReplicas(self._registry, machine, RUNTIME / "awaited.json", self._on_change)
         self._engine = Engine()
         self._containers = Containers(settings, self._engine, RUNTIME, self._on_change, self._on_engine)
-        self._factory = Factory(self._engine, self._containers, self, machine)
+        self._factory = Factory(self._engine, self._containers, self, machine, NewVolumes(self._engine, self._registry))
         self._replicas = Replicas(self._factory, machine, self._read_placement)
         self._meter = Meter(LASTING / "figures.json", self._containers.leases.values, lambda: self._proxy.backends)
         self._containers.on_restart = self._meter.count_restart

@@ -39,6 +39,7 @@ from .inspection import (
     Inspection,
 )
 from .network.leases import derive_mac
+from .new_volumes import NewVolumes, pass_on_owners
 
 log = logging.getLogger(__name__)
 #: Seconds for which one request to create or start keeps others waiting.
@@ -104,7 +105,10 @@ def _judge_created(spec: ReplicaSpec, created: Inspection) -> str:
 class Factory:
     """All methods raise OSError, with a sentence for the unit's status."""
 
-    def __init__(self, engine: Engine, containers: Containers, network: Network, machine: str) -> None:
+    def __init__(
+        self, engine: Engine, containers: Containers, network: Network, machine: str, volumes: NewVolumes | None = None
+    ) -> None:
+        self._volumes = volumes
         self.engine, self.containers, self.network, self._machine = engine, containers, network, machine
         self._images, self._mounting = Images(engine), asyncio.Lock()
         self.files = FileManager(engine, containers)
@@ -209,7 +213,8 @@ class Factory:
         return [*await resolve.provide_mounts(spec, self.engine, self._mounting), *of_project]
 
     async def _build_body(self, spec: ReplicaSpec, image: str, unit: str) -> Json:
-        mounts = await self._provide_mounts(spec)
+        async with self._volumes.place(spec, image) if self._volumes else contextlib.nullcontext():
+            mounts = await self._provide_mounts(spec)
         if any(one.volume and one.file for one in spec.project_files):
             mounts = volume_parts.name_file_volumes(spec, mounts, await self.engine.identify())
         own = await asyncio.to_thread(resolve.apply_client_settings, spec.config)
@@ -240,6 +245,8 @@ class Factory:
                 container = await self.engine.create(name, body, platform)
         if not (created := await self.containers.refresh(container)):
             raise OSError(f"the container {name} was removed before it could start")
+        if not is_podman() and any(one.volume for one in created.mounts):
+            await asyncio.to_thread(pass_on_owners, created.mounts)
         return created
 
     async def create_one_off(self, one_off: OneOff) -> str:

@@ -89,7 +89,9 @@ class FileManager:
     async def check_update(self, spec: ReplicaSpec) -> bool:
         """Return whether the old container has written to files that two may not share. A conflict is an error."""
         is_exclusive = False
-        for files in (one for one in spec.project_files if one.volume):
+        wanted = [one for one in spec.project_files if one.volume]
+        known = await self._engine.list_volumes() if wanted else {}  # a new one is made with its container
+        for files in (one for one in wanted if one.volume in known):
             async with self._locks[files.volume]:
                 volume = _open_volume(await self._provide_volume(files.volume, spec))
                 await _run_to_end(volume.check, files)
@@ -170,4 +172,6 @@ class FileManager:
 
 
 def _is_recorded(root: str) -> bool:
-    return (host.locate(os.path.dirname(root)) / MARKER).exists()
+    """Whether a volume is data that only the cluster removes: it has a marker, or lies in the pool."""
+    beside = host.locate(os.path.dirname(root))
+    return (beside / MARKER).exists() or (beside / os.path.basename(root)).is_symlink()

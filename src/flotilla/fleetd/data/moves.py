@@ -233,7 +233,10 @@ class Move:
         served = await self._watching(self._worker.call(self._source, serve))
         following = {name: max(one.generation for one in group if covers(name, one.name)) + 1 for name in names}
         old_copies = tuple(one.name for one in users.old_copies() if one.machine == self._target)
-        calls: list[Call[Any]] = [ReceiveVolumes(served, following, self._token, source, password, final, old_copies)]
+        records = self._leader.records
+        pooled = {one.name: one.application for one in group if records.get_protection(one.application).target}
+        receive = ReceiveVolumes(served, following, self._token, source, password, final, old_copies, pooled)
+        calls: list[Call[Any]] = [receive]
         if final and (inner := {one.name: Marker(one.generation + 1) for one in group if one.name not in names}):
             calls.append(MarkVolumes(inner))
         await self._do(self._target, *calls)
