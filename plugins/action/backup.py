@@ -12,9 +12,9 @@ from ..plugin_utils._application import ClusterAction, Values
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
-from ...src.flotilla.deploy.data_operations import Deadline, run_operation
+from ...src.flotilla.deploy.data_operations import Deadline, make_request, run_operation
 from ...src.flotilla.messages.errors import CtlError
-from ...src.flotilla.messages.protection import VERIFY, make_request
+from ...src.flotilla.messages.protection import VERIFY
 from ...src.flotilla.messages.verdict import format_iso_time
 from ...src.flotilla.messages.volumes import BACKUP, Verification
 

@@ -13,10 +13,11 @@ from ..plugin_utils._application import ClusterAction, Values
 # isort: split
 from ...src.flotilla.client.applications import Cluster
 from ...src.flotilla.deploy.data_operations import Deadline, fetch_restore_plan, make_restore_request, run_operation
+from ...src.flotilla.deploy.volumes import list_lost
 from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.messages.protection import VOLUME, RestorePlan
 from ...src.flotilla.messages.verdict import format_iso_time
-from ...src.flotilla.messages.volumes import VolumeStatus, list_lost
+from ...src.flotilla.messages.volumes import VolumeStatus
 
 
 def _parse_time(text: str) -> float:

@@ -8,17 +8,18 @@ from __future__ import annotations
 import time
 import typing as t
 from dataclasses import replace
+from functools import partial
 
-from ..plugin_utils._application import ClusterAction, Deadline, Values
+from ..plugin_utils._application import ClusterAction, Values
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
-from ...src.flotilla.common.unit.progress import DONE, ENDED, Goal, Patience, progress
-from ...src.flotilla.common.unit.records import choose_machine, with_names
+from ...src.flotilla.common.unit.records import choose_machine
+from ...src.flotilla.deploy.data_operations import Deadline
+from ...src.flotilla.deploy.volumes import choose, follow_move, matching, poll_units
 from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.messages.machine_requests import MachineRequest
 from ...src.flotilla.messages.volume_calls import CopyVolumes
-from ...src.flotilla.messages.volume_moves import choose, follow, matching
 from ...src.flotilla.messages.volumes import RECORDED, MoveRequest, Volume
 
 
@@ -27,26 +28,6 @@ def _result(name: str, before: str, after: str, units: t.Sequence[str] = ()) -> 
         side: {"name": name, "machine": host} if host else {} for side, host in (("before", before), ("after", after))
     }
     return {"changed": before != after, "units": list(units), "diff": sides}
-
-
-def _await_units(cluster: Cluster, names: t.Collection[str], pause: t.Callable[[], None]) -> None:
-    patience = Patience()
-    while True:
-        units, states = cluster.fleet.units_named(set(names)), cluster.fleet.states_named(set(names))
-        steps = {
-            name: progress(
-                Goal(name, unit.desired_state, only_moves=True), unit, [one for one in states if one.name == name]
-            )
-            for name, unit in units.items()
-            if unit.desired_state != "inactive"
-        }
-        pending = {name: step for name, step in steps.items() if step.kind not in (DONE, ENDED)}
-        if not pending:
-            return
-        for name, step in pending.items():
-            if patience.left(name, step, time.monotonic()) == 0:
-                raise CtlError(with_names(f"the volumes have moved, but: {step.text}", cluster.fleet.machines()))
-        pause()
 
 
 def _copy(cluster: Cluster, asked: Values, volume: Volume) -> None:
@@ -71,14 +52,8 @@ def _have(cluster: Cluster, asked: Values, deadline: Deadline, check_mode: bool)
     if target is None or target.id == status.volume.machine:
         return _result(name, status.host, status.host)
     plan = cluster.move_volume(MoveRequest(status.volume.name, status.volume.machine, target.id, check_mode))
-
-    def pause() -> None:
-        deadline.check(f"{name} is not in use on {plan.host} yet")
-        time.sleep(1)
-
     if not check_mode:
-        follow(plan, cluster.volume_statuses, pause)
-        _await_units(cluster, plan.units, pause)
+        follow_move(cluster, plan, deadline, partial(poll_units, cluster, deadline), partial(time.sleep, 1))
     return _result(name, status.host, plan.host, plan.units)
 
 

@@ -11,7 +11,7 @@ from ..plugin_utils._application import CONNECTION, ClusterAction, Values
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
-from ...src.flotilla.messages.volume_moves import describe
+from ...src.flotilla.deploy.volumes import describe
 from ...src.flotilla.messages.volumes import VolumeList
 
 

@@ -11,6 +11,7 @@ module: backup
 short_description: Back up all data of an application, and list its backups
 description:
   - Does what C(flotilla backup) does, unless the newest backup is young enough. In check mode it only lists them.
+  - Run it on one machine of the cluster, with C(run_once).
   - The application's own C(backup) says where they go, and whether its services stop.
 options:
   application:

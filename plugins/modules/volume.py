@@ -14,6 +14,7 @@ description:
     that use them.
   - A move copies the volume while its units run, stops them, copies the rest, and waits until they are up again. All
     volumes of these units move together.
+  - Run it on one machine of the cluster, with C(run_once).
 options:
   name:
     description: Its name in docker or podman, or the path of a folder of a machine.

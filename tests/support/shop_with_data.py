@@ -19,7 +19,7 @@ from typing import Any
 import pytest
 
 from flotilla.client.applications import Cluster
-from flotilla.messages.volume_moves import describe
+from flotilla.deploy.volumes import describe
 from flotilla.messages.volumes import RECORDED, STANDBY
 from support import peers
 from support.lab import Lab, changes

@@ -12,6 +12,7 @@ from contextlib import closing
 from typing import NamedTuple
 
 from ..common.unit import events
+from ..common.unit.api import FleetApi
 from ..common.unit.events import LOOK, SETTLE
 from ..common.unit.progress import (
     DONE,
@@ -75,10 +76,10 @@ def judge(goal: Goal, seen: Seen) -> Progress:
 
 
 class Events(events.Events):
-    """The server's event stream, on a connection that ends with :meth:`close`."""
+    """The server's event stream, on a connection that ends with :meth:`close`. Other transports are polled."""
 
-    def __init__(self, client: Client) -> None:
-        self._stream = client.events()
+    def __init__(self, client: FleetApi) -> None:
+        self._stream = client.events() if isinstance(client, Client) else None
         super().__init__(None if self._stream is None else self._stream.lines())
 
     def close(self) -> None:
@@ -91,7 +92,7 @@ class Events(events.Events):
 # -- waiting -------------------------------------------------------------------
 
 
-def read(client: Client, names: set[str]) -> Seen:
+def read(client: FleetApi, names: set[str]) -> Seen:
     """What :func:`judge` needs for these units."""
     states: dict[str, list[UnitState]] = {name: [] for name in names}
     units = client.units_named(names)
@@ -123,7 +124,7 @@ class Waiter:
 
     def __init__(
         self,
-        client: Client,
+        client: FleetApi,
         attempts: int,
         reached: Callable[[str, Unit | None], None],
         notice: Callable[[str], None],

@@ -6,16 +6,21 @@
 from __future__ import annotations
 
 import math
+import os
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from functools import partial
+from typing import TypeVar
 
 from ..client.applications import Cluster
 from ..messages.errors import CtlError, UnreachableError
-from ..messages.protection import RESTORE, VOLUME, Operation, OperationRequest, Protection, RestorePlan, make_request
+from ..messages.protection import RESTORE, VOLUME, Operation, OperationRequest, RestorePlan
 from ..messages.verdict import time_text
 from ..messages.volumes import BACKUP, STANDBY
 from .follow import PATIENCE, await_network
+
+T = TypeVar("T")
 
 GOES_ON = "The cluster finishes what it has begun, and starts what it has stopped: see 'flotilla volume ls'"
 
@@ -32,6 +37,11 @@ class Deadline:
         """Raise CtlError, with a sentence that begins so, if the time is over."""
         if time.monotonic() > self._end:
             raise CtlError(f"{what}; the cluster goes on with it: raise timeout")
+
+
+def make_request(application: str, kind: str) -> OperationRequest:
+    """Return a request with a new token."""
+    return OperationRequest(application, kind, os.urandom(8).hex())
 
 
 def make_restore_request(application: str, source: str, until: float, volumes: Iterable[str]) -> OperationRequest:
@@ -51,13 +61,16 @@ def fetch_restore_plan(cluster: Cluster, request: OperationRequest) -> RestorePl
     return cluster.begin_operation(replace(request, dry_run=True)).plan
 
 
-def _read_news(cluster: Cluster, application: str, revision: int, deadline: Deadline) -> Protection:
-    """Return an application's record once it has changed. A fleetd may be away for a while, as when a leader dies."""
+def read_patiently(read: Callable[[], T], deadline: Deadline, pending: str) -> T:
+    """Return the answer to a request about work in progress. A fleetd may be away for a while, as when a leader dies.
+
+    :param pending: what has not happened yet, for the error after the deadline
+    """
     end = time.monotonic() + PATIENCE
     while True:
-        deadline.check(f"the operation on {application or 'the volume'} has not ended yet")
+        deadline.check(pending)
         try:
-            return cluster.read_protection(application, revision)
+            return read()
         except UnreachableError as error:
             if time.monotonic() > end:
                 raise UnreachableError(f"{error}. {GOES_ON}") from None
@@ -69,7 +82,8 @@ def _follow(cluster: Cluster, operation: Operation, deadline: Deadline, tell: Ca
     while not operation.ended:
         if operation.progress not in ("", told):
             tell(told := operation.progress)
-        record = _read_news(cluster, operation.application, revision, deadline)
+        read = partial(cluster.read_protection, operation.application, revision)
+        record = read_patiently(read, deadline, f"the {operation.kind} has not ended yet")
         interrupted = replace(operation, ended=1, error="a restore or a failover has interrupted it: try again")
         operation, revision = record.find(operation.token) or interrupted, record.revision
     return operation

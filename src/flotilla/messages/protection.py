@@ -10,7 +10,6 @@ in seconds since the epoch. ``docs/backups.md`` describes what users see.
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -300,8 +299,3 @@ class Protection:
 def without_credentials(text: str) -> str:
     """Return a text without the users and passwords in its URLs."""
     return re.sub(r"(?<=://)\S*@", "", text)
-
-
-def make_request(application: str, kind: str) -> OperationRequest:
-    """Return a request with a new token."""
-    return OperationRequest(application, kind, os.urandom(8).hex())

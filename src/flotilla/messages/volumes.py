@@ -543,9 +543,3 @@ def size_text(number: int) -> str:
             return f"{size:.4g} {unit}"
         size /= 1024
     return f"{size:.4g} TiB"
-
-
-def list_lost(own: Sequence[VolumeStatus]) -> set[tuple[str, str]]:
-    """Return the keys of an application's lost volumes that services wait for; of all lost ones if it is down."""
-    is_down = not any(one.units for one in own)
-    return {one.volume.key for one in own if one.is_awaited or (is_down and one.kind == RECORDED and one.is_lost)}

@@ -14,11 +14,13 @@ from datetime import datetime, timedelta
 from ...client.session import err, out, tell
 from ...deploy import data_operations, operations
 from ...deploy.application import Application
+from ...deploy.data_operations import make_request
 from ...deploy.errors import RefusedError
+from ...deploy.volumes import list_lost
 from ...messages.errors import CtlError, UsageError
-from ...messages.protection import VERIFY, VOLUME, OperationRequest, make_request
+from ...messages.protection import VERIFY, VOLUME, OperationRequest
 from ...messages.verdict import time_text
-from ...messages.volumes import BACKUP, STANDBY, VolumeStatus, advise_on_loss, list_lost, size_text
+from ...messages.volumes import BACKUP, STANDBY, VolumeStatus, advise_on_loss, size_text
 from ...plan.render.files import build_backup_file
 from ..fleetctl.times import parse_time
 from .context import Context, confirm

@@ -15,13 +15,14 @@ from dataclasses import replace
 from pathlib import Path
 
 from ...client.session import err, out
+from ...deploy.data_operations import fetch_restore_plan, make_request
+from ...deploy.volumes import matching
 from ...messages.data_calls import DiscardStaged
 from ...messages.errors import CtlError, UsageError
 from ...messages.machine_requests import MachineRequest
-from ...messages.protection import RESTORE, UPLOAD, VOLUME, OperationRequest, RestorePlan, make_request
+from ...messages.protection import RESTORE, UPLOAD, VOLUME, OperationRequest, RestorePlan
 from ...messages.stream_calls import ExportVolume, ImportVolume, Target
 from ...messages.volume_calls import InspectVolume
-from ...messages.volume_moves import matching
 from ...messages.volumes import STANDBY, VOLUME_NAME, Volume, VolumeStatus, is_folder
 from . import archives
 from .backups import run_operation
@@ -31,7 +32,7 @@ from .volumes import chosen, take_inventory
 
 def _plan_copy(context: Context, request: OperationRequest) -> RestorePlan:
     """Return what a copy to a volume does, after asking if that has data. Raises CtlError."""
-    plan = context.cluster.begin_operation(replace(request, dry_run=True)).plan
+    plan = fetch_restore_plan(context.cluster, request)
     if plan.volumes[0].replaces:
         err("\n".join(plan.lines))
         confirm(context, "Copy?")

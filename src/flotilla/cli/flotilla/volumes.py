@@ -10,15 +10,15 @@ import sys
 import time
 from collections.abc import Sequence
 from contextlib import closing
+from functools import partial
 
 from ...client import wait
 from ...client.session import err, out, tell
-from ...common.unit.progress import Goal
-from ...deploy.follow import await_network
+from ...deploy.data_operations import Deadline
+from ...deploy.volumes import choose, describe, follow_move, list_problems
 from ...messages.errors import CtlError
-from ...messages.service_names import name_in_cluster, name_replicas
+from ...messages.service_names import name_replicas
 from ...messages.verdict import time_text
-from ...messages.volume_moves import choose, describe, follow, list_problems
 from ...messages.volumes import (
     BACKUP,
     GLOBAL,
@@ -128,13 +128,6 @@ def _tell_plan(plan: MovePlan, status: VolumeStatus) -> None:
         )
 
 
-def _await_units(context: Context, names: Sequence[str]) -> None:
-    """Return once those of these units that are to run are up. Raises CtlError."""
-    units = (one for one in context.session.client.units_named(set(names)).values() if one.desired_state != "inactive")
-    goals = [Goal(one.name, one.desired_state, replica=name_in_cluster(one), only_moves=True) for one in units]
-    await_goals(context, goals)
-
-
 def move_command(context: Context) -> int:
     given = context.arguments
     status = chosen(context, context.cluster.volume_statuses(), given.name, given.machine)
@@ -167,16 +160,11 @@ def _follow_move(context: Context, plan: MovePlan, status: VolumeStatus) -> int:
 
     try:
         with closing(wait.Events(context.session.client)) as events:
-            follow(plan, context.cluster.volume_statuses, lambda: events.pause({"volume"}, 5.0), on_stop)
+            await_news = partial(events.pause, {"volume"}, 5.0)
+            follow_move(context.cluster, plan, Deadline(), partial(await_goals, context), await_news, on_stop)
     except KeyboardInterrupt:
         err(f"\nThe cluster goes on with the move. To end it: flotilla volume move --cancel {name}")
         raise
-    try:
-        _await_units(context, plan.units)
-    except CtlError as error:
-        raise CtlError(f"{error}\n{name} is on {plan.host} now, but not all of its replicas are up.") from None
-    if status.volume.application and plan.units:
-        await_network(context.cluster, status.volume.application)
     pause = f", after a pause of {time.monotonic() - stopped_at[0]:.1f} s" if stopped_at and plan.units else ""
     out(f"{name} is on {plan.host}{pause}.")
     for folder in filter(is_folder, (one.name for one in plan.volumes)):

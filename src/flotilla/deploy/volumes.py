@@ -2,16 +2,24 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What the command ``flotilla volume`` and the modules have in common: naming a volume, and following its move."""
+"""Names and describes volumes, and follows their moves: for ``flotilla volume`` and Ansible."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from .errors import CtlError
-from .verdict import format_iso_time
-from .volumes import BACKUP, RECORDED, STANDBY, MovePlan, StandbyStatus, VolumeStatus, advise_on_loss
+from ..client.applications import Cluster
+from ..client.wait import Waiter
+from ..common.unit.progress import Goal
+from ..common.unit.records import with_names
+from ..messages.errors import CtlError
+from ..messages.service_names import name_in_cluster
+from ..messages.verdict import format_iso_time
+from ..messages.volumes import BACKUP, RECORDED, STANDBY, MovePlan, StandbyStatus, VolumeStatus, advise_on_loss
+from .data_operations import Deadline, read_patiently
+from .follow import await_network
+from .replicas import AwaitGoals
 
 
 def matching(statuses: Sequence[VolumeStatus], name: str, machine: str, application: str = "") -> list[VolumeStatus]:
@@ -33,6 +41,12 @@ def choose(statuses: Sequence[VolumeStatus], name: str, machine: str, applicatio
     if found[1:]:
         raise CtlError(f"{' and '.join(one.host for one in found)} each have a {name}: say which machine is meant")
     return found[0]
+
+
+def list_lost(own: Sequence[VolumeStatus]) -> set[tuple[str, str]]:
+    """Return the keys of an application's lost volumes that services wait for; of all lost ones if it is down."""
+    is_down = not any(one.units for one in own)
+    return {one.volume.key for one in own if one.is_awaited or (is_down and one.kind == RECORDED and one.is_lost)}
 
 
 def list_problems(status: VolumeStatus) -> list[str]:
@@ -82,20 +96,20 @@ def describe(status: VolumeStatus) -> dict[str, Any]:
     }
 
 
-def follow(
-    plan: MovePlan,
-    read: Callable[[], Sequence[VolumeStatus]],
-    pause: Callable[[], None],
-    on_stop: Callable[[], None] = lambda: None,
-) -> None:
-    """Return when a move has brought its volumes to the target. Raises CtlError.
+def poll_units(cluster: Cluster, deadline: Deadline, goals: Sequence[Goal]) -> None:
+    """Wait as :data:`AwaitGoals` does, for any units, over a transport that has no events."""
+    outcomes = Waiter(cluster.fleet, 0, lambda *_: None, deadline.check).wait([*goals])
+    if errors := [outcome.text for outcome in outcomes if not outcome.ok]:
+        raise CtlError(with_names("\n".join(errors), cluster.fleet.machines()))
 
-    :param pause: returns when there may be news
-    :param on_stop: is called once, when the units are told to stop
-    """
+
+def _await_arrival(
+    cluster: Cluster, plan: MovePlan, deadline: Deadline, pause: Callable[[], None], on_stop: Callable[[], None]
+) -> None:
     first, has_stopped = plan.volumes[0], False
     while True:
-        statuses = {one.volume.key: one for one in read() if one.kind == RECORDED}
+        rows = read_patiently(cluster.volume_statuses, deadline, f"{first.name} is not on {plan.host} yet")
+        statuses = {row.volume.key: row for row in rows if row.kind == RECORDED}
         status = statuses.get(first.key)
         if status is None and (plan.target, first.name) in statuses:
             return
@@ -106,3 +120,30 @@ def follow(
             has_stopped = True
             on_stop()
         pause()
+
+
+def follow_move(
+    cluster: Cluster,
+    plan: MovePlan,
+    deadline: Deadline,
+    await_goals: AwaitGoals,
+    pause: Callable[[], None],
+    on_stop: Callable[[], None] = lambda: None,
+) -> None:
+    """Return when a move's volumes are on the target, its units are up, and all machines lead to them. Raises CtlError.
+
+    :param pause: returns when there may be news of volumes
+    :param on_stop: is called once, when the units are told to stop
+    """
+    _await_arrival(cluster, plan, deadline, pause, on_stop)
+    units = [unit for unit in cluster.fleet.units_named(set(plan.units)).values() if unit.desired_state != "inactive"]
+    try:
+        await_goals(
+            [Goal(unit.name, unit.desired_state, replica=name_in_cluster(unit), only_moves=True) for unit in units]
+        )
+    except CtlError as error:
+        raise CtlError(
+            f"{error}\n{plan.volumes[0].name} is on {plan.host} now, but not all of its replicas are up."
+        ) from None
+    for application in sorted({volume.application for volume in plan.volumes} - {""}) if units else ():
+        await_network(cluster, application)
