@@ -22,11 +22,12 @@ from ...src.flotilla.common.unit.file import serialize
 from ...src.flotilla.deploy import operations
 from ...src.flotilla.deploy.application import Application
 from ...src.flotilla.deploy.apply import Options, Outcome, apply
-from ...src.flotilla.deploy.follow import Observer
-from ...src.flotilla.deploy.reachability import Verdict, list_advice
+from ...src.flotilla.deploy.follow import Observer, Until
 from ...src.flotilla.deploy.sources import Sources
+from ...src.flotilla.messages.connections import AddressReport
 from ...src.flotilla.messages.errors import CtlError, UnreachableError
 from ...src.flotilla.messages.releases import Clone
+from ...src.flotilla.plan.reachability import list_advice
 from ...src.flotilla.plan.release import ReleasePlan, differs
 from ...src.flotilla.plan.render.replica import build_spec
 from ...src.flotilla.spec.deployment import Deployment
@@ -163,7 +164,7 @@ class ActionModule(ActionBase):
         options = Options(
             Policy(asked["timeout"], asked["monitor"], asked["rollback"], asked["new_volumes"], asked["adopt"]),
             dry_run=bool(self._task.check_mode),
-            wait=asked["wait"],
+            wait=Until.END if asked["wait"] else Until.UP,
             pull=asked["pull"],
             allow_downtime=asked["allow_downtime"],
             probe_image=str(template(variables.get("docker_probe_image", Options.probe_image))),
@@ -180,20 +181,21 @@ class ActionModule(ActionBase):
         warnings = (*outcome.plan.warnings, *application.explain_ignored())
         return dataclasses.replace(outcome, plan=dataclasses.replace(outcome.plan, warnings=warnings))
 
-    def _result(self, outcome: Outcome, verdicts: t.Sequence[Verdict], variables: Values) -> dict[str, t.Any]:
-        status = outcome.status or outcome.before.application.current
+    def _result(self, outcome: Outcome, addresses: t.Sequence[AddressReport], variables: Values) -> dict[str, t.Any]:
         misspelt = _variables.misspelt(variables, ["service"]) if "service_list" in variables else []
         return {
             "changed": outcome.changed,
             "name": outcome.before.application.name,
-            "release": status.number if status and not outcome.plan.release.removes else 0,
+            "release": outcome.running.number if outcome.running else 0,
+            "verdict": outcome.describe_verdict(),
             "changes": [dataclasses.asdict(change) for change in outcome.plan.changes],
-            "addresses": [{**dataclasses.asdict(one), "advice": list(one.advice)} for one in verdicts],
+            "addresses": [{**dataclasses.asdict(one), "advice": list(one.advice)} for one in addresses],
             "warnings": [
                 *outcome.plan.warnings,
                 *misspelt,
+                *outcome.list_doubts(),
                 *filter(None, [outcome.describe_clone()]),
-                *list_advice(verdicts),
+                *list_advice(addresses),
             ],
             **({"diff": diff_of(outcome)} if self._task.diff else {}),
         }

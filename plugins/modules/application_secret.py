@@ -66,6 +66,12 @@ EXAMPLES = r"""
 """
 
 RETURN = r"""
+verdict:
+  description: That of the release, with C(finding) (V(proved), V(failed) or V(unknown)), C(evidence) and C(time); null
+    while it is open.
+  returned: if a release was made
+  type: dict
+  sample: {finding: proved, evidence: The replicas have stayed up for 30 s, time: "2027-01-08T15:04:05+00:00"}
 names:
   description: The names whose values have changed.
   returned: success

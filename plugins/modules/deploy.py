@@ -155,6 +155,12 @@ EXAMPLES = r"""
 """
 
 RETURN = r"""
+verdict:
+  description: That of the release, with C(finding) (V(proved), V(failed) or V(unknown)), C(evidence) and C(time); null
+    while it is open.
+  returned: success
+  type: dict
+  sample: {finding: proved, evidence: The replicas have stayed up for 30 s, time: "2027-01-08T15:04:05+00:00"}
 name:
   description: Name of the application.
   returned: success
@@ -175,7 +181,7 @@ addresses:
   description:
     - Each port and host name, with C(service), C(url), C(answers), C(message) and C(advice).
     - C(answers) tells whether connections from other machines have reached the service, and is null if that is not
-      known, as in check mode. An address that does not answer is a warning, and does not fail the task.
+      known, as in check mode. An address that does not answer fails the task if it did before the release.
   returned: success
   type: list
   elements: dict

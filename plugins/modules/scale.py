@@ -53,6 +53,12 @@ EXAMPLES = r"""
 """
 
 RETURN = r"""
+verdict:
+  description: That of the release, with C(finding) (V(proved), V(failed) or V(unknown)), C(evidence) and C(time); null
+    while it is open.
+  returned: success
+  type: dict
+  sample: {finding: proved, evidence: The replicas have stayed up for 30 s, time: "2027-01-08T15:04:05+00:00"}
 release:
   description: Number of the release that runs, or in check mode of the one that runs now.
   returned: success

@@ -17,6 +17,7 @@ from . import _package  # noqa: F401  # pylint: disable=unused-import
 from ...src.flotilla.client.applications import Cluster, Request
 from ...src.flotilla.deploy.apply import Options, Outcome
 from ...src.flotilla.deploy.data_operations import Deadline  # noqa: F401
+from ...src.flotilla.deploy.follow import Until
 from ...src.flotilla.messages.errors import CtlError, UnreachableError
 from ...src.flotilla.plan.validation import name_errors
 from ...src.flotilla.spec.request import Policy
@@ -50,8 +51,12 @@ class ModuleTransport:
 
 def describe_release(outcome: Outcome) -> dict[str, t.Any]:
     """Return the result of a task that may make a release."""
-    status = outcome.status or outcome.before.application.current
-    return {"changed": outcome.changed, "release": status.number if status else 0, "warnings": [*outcome.plan.warnings]}
+    return {
+        "changed": outcome.changed,
+        "release": outcome.running.number if outcome.running else 0,
+        "verdict": outcome.describe_verdict(),
+        "warnings": [*outcome.plan.warnings, *outcome.list_doubts()],
+    }
 
 
 class ClusterAction(ActionBase):
@@ -104,4 +109,5 @@ class ApplicationAction(ClusterAction):
         if errors := name_errors(asked["application"]):
             raise CtlError("; ".join(errors))
         policy = Policy(timeout=asked["timeout"])
-        return self.operate(cluster, asked, Options(policy, bool(self._task.check_mode), asked.get("wait", True)))
+        wait = Until.END if asked.get("wait", True) else Until.UP
+        return self.operate(cluster, asked, Options(policy, bool(self._task.check_mode), wait))

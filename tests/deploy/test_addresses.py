@@ -12,9 +12,9 @@ from support.planning import service_plan
 
 from flotilla.client.applications import Cluster
 from flotilla.common.network import ApplicationNetwork, Route, RouteOptions
-from flotilla.deploy.reachability import Verdict, list_untried, try_addresses
+from flotilla.deploy.reachability import list_untried, try_addresses
 from flotilla.messages import connections as c
-from flotilla.messages.connections import Attempt, Firewall, Result
+from flotilla.messages.connections import AddressReport, Attempt, Firewall, Result
 from flotilla.messages.errors import UnreachableError
 from flotilla.messages.machine_calls import Connect, IdentifyFirewall
 from flotilla.messages.machine_requests import MachineReport, MachineRequest
@@ -48,7 +48,7 @@ class Machines(Cluster):
         results = tuple(replace(self.outcome(one), index=index) for index, one in enumerate(call.attempts))
         return [MachineReport().with_result(Connect, results)]
 
-    def judge(self, *routes: Route, state: ClusterState | None = None) -> Verdict:
+    def judge(self, *routes: Route, state: ClusterState | None = None) -> AddressReport:
         return try_addresses(self, Release(network=ApplicationNetwork(routes=routes)), state or make_state())[0]
 
 

@@ -51,7 +51,9 @@ class Shop:
     def __call__(self, *words: str) -> tuple[int, str]:
         """The exit status, and all output."""
         self.capfd.readouterr()
-        return main([*words, *(["--monitor=0"] if words[0] == "up" else [])]), "".join(self.capfd.readouterr())
+        # with --wait a test follows the watch all the same
+        more = {"up": ["--monitor=0", "-d"], "rollback": ["-d"], "scale": ["-d"]}.get(words[0], [])
+        return main([*words, *more]), "".join(self.capfd.readouterr())
 
     def ok(self, *words: str) -> str:
         status, said = self(*words)

@@ -18,7 +18,7 @@ from support.warm_python import warm_python
 
 from flotilla.common import codec
 from flotilla.fleetd.leader.notices import list_new_failures, of_units
-from flotilla.fleetd.releases import rollout
+from flotilla.fleetd.releases import watch
 from flotilla.messages import stream_calls as calls
 from flotilla.messages.overview import Answers, Figures, ServiceFigures, Usage
 from flotilla.runtime.link import Link, MachineCall, answer
@@ -108,8 +108,8 @@ def test_a_release_that_answers_with_errors_is_rolled_back(shop: Shop, monkeypat
         with (shop.folder / "compose.yaml").open("a") as file:
             file.write(ROUTE)
 
-    monkeypatch.setattr(rollout, "ANSWERS_SECONDS", 0.2)
-    monkeypatch.setattr(rollout.error_rates, "SPAN_SECONDS", 0.4)
+    monkeypatch.setattr(watch, "ANSWERS_SECONDS", 0.2)
+    monkeypatch.setattr(watch.error_rates, "SPAN_SECONDS", 0.4)
     write(1)
     shop.ok("up")
     serve_figures(shop, ServiceFigures(answers=(Answers(0, 10, 10), Answers(0.5, 10, 10), Answers(100, 500, 1))))

@@ -29,7 +29,7 @@ from flotilla.common.unit import actions
 from flotilla.common.unit.faults import NETWORK
 from flotilla.fleetd.agent.failures import MOST_FAILURES
 from flotilla.fleetd.host.systemd import ActiveState
-from flotilla.fleetd.releases import rollout
+from flotilla.fleetd.releases import watch
 from flotilla.messages.connections import TIMED_OUT
 from flotilla.messages.machine_requests import Image
 from flotilla.messages.releases import ClusterMachine
@@ -104,14 +104,6 @@ def test_a_version_that_is_unhealthy_at_the_end_of_the_watch_is_rolled_back(shop
     shop.cluster.unhealthy = (WEB[1], "other.service")
     shop.write(2, monitor=1)
     assert "was rolled back: Replica web-2 turned unhealthy on machine core-" in shop.refused("up", "--wait")
-    assert set(shop.cluster.running().values()) == {"web:1"}
-
-
-def test_a_version_whose_health_is_not_known_is_rolled_back(shop: Shop) -> None:
-    shop.up(1)
-    shop.cluster.health_errors = ("has a silent supervisor",)
-    shop.write(2, monitor=1)
-    assert "has a silent supervisor" in shop.refused("up", "--wait")
     assert set(shop.cluster.running().values()) == {"web:1"}
 
 
@@ -193,7 +185,7 @@ def test_wait_returns_when_the_watch_is_over(shop: Shop) -> None:
 
 
 def test_a_new_replica_may_fail_a_few_times(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rollout, "NEW_REPLICA_FAILURES", 2)
+    monkeypatch.setattr(watch, "NEW_REPLICA_FAILURES", 2)
     shop.up(1, monitor=600)
     shop.cluster.crash(WEB[0])
     assert shop.cluster.states() == ["monitoring"]
@@ -541,6 +533,7 @@ def test_a_closed_port_is_a_warning_and_rolls_nothing_back(shop: Shop) -> None:
     shop.cluster.outcomes[8080] = TIMED_OUT
     said = shop.up(1, web="ports: ['8080:80']")
     assert "shop-web does not answer at 192.0.2.97:8080" in said
+    assert "Release 1 of shop is deployed, but its verdict is unknown" in said
     assert said.endswith("run there: ufw allow 8080/tcp\n")
     assert shop.runs(1)
     assert json.loads(shop.ok("up", "--dry-run", "--format=json"))["addresses"][0]["answers"] is None

@@ -19,6 +19,7 @@ from flotilla.common.protocol import OURS
 from flotilla.deploy import git as from_git
 from flotilla.deploy.git import Deployer, Record, Repository, after, due, prepare, read_record, why
 from flotilla.messages.errors import CtlError, VersionError
+from flotilla.messages.releases import UNOBSERVED
 
 A, B = "a" * 40 + "@1", "b" * 40 + "@1"
 
@@ -176,6 +177,20 @@ def test_each_commit_is_deployed_once_also_by_another_machine(
     machine.look()
     assert deployed()[3:] == ["three"]
     assert machine.record.reason == ""
+
+
+def test_a_commit_that_could_not_be_observed_stays_and_is_judged_again(
+    shop: Shop, tmp_path: Path, deployed: Callable[[], list[str]]
+) -> None:
+    shop.push(f"echo one >>{tmp_path}/log")
+    (machine := shop.machine(tmp_path / "first")).look()
+    silent = f"echo '[ERROR]: Release 2 of shop {UNOBSERVED}: no answer'; exit 2"
+    commit = shop.push(f"echo two >>{tmp_path}/log; test -e {tmp_path}/back && exit; {silent}")
+    with pytest.raises(CtlError, match="no answer"):
+        machine.look()
+    (tmp_path / "back").touch()
+    machine.look()
+    assert (deployed(), machine.record) == (["one", "two", "two"], Record(good=f"{commit}@1"))
 
 
 def test_the_good_commit_comes_back_after_a_push_by_force(

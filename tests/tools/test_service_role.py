@@ -48,7 +48,7 @@ class Fleet(Plays):
         application = Application(Sources("shop", services=[{"image": "example/image:1", **service}]))
         with closing(Client(Endpoint(f"unix://{self.socket}"), SECONDS)) as client:
             transport = SimpleNamespace(send=lambda requests: [client.exchange_within(*one) for one in requests])
-            apply(application, Cluster(transport), Options(Policy(SECONDS, 0, rollback), wait=True), Observer())
+            apply(application, Cluster(transport), Options(Policy(SECONDS, 0, rollback)), Observer())
 
     def deploy(
         self, *services: dict[str, Any], hosts: dict[str, Host] | None = None, **variables: Any

@@ -17,13 +17,14 @@ from dataclasses import dataclass, field, replace
 from ..client.applications import Cluster
 from ..common.network import has_metadata
 from ..messages import releases
+from ..messages.connections import AddressReport
 from ..messages.data_calls import ListBackups
 from ..messages.errors import CtlError
 from ..messages.machine_calls import ListOutdatedUnits
 from ..messages.machine_requests import Image, MachineReport, MachineRequest
-from ..messages.releases import DEPLOYING, Clone, ClusterState, ImagePin, ReleaseStatus
+from ..messages.releases import DEPLOYING, MONITORING, Clone, ClusterState, ImagePin, ReleaseStatus
 from ..messages.service_names import name_replica, service_name, short_name
-from ..messages.verdict import time_text
+from ..messages.verdict import Finding, time_text
 from ..plan import network
 from ..plan.data import own_data, share_metadata
 from ..plan.partial import add_dependencies
@@ -34,9 +35,20 @@ from ..spec.request import Deploy, Policy, ReleaseRequest
 from .application import Application
 from .build import Builder
 from .errors import RefusedError
-from .follow import Observer, await_network, await_standby, check_unlocked, fetch_plan, follow, local_author, submit
+from .follow import (
+    Observer,
+    Until,
+    await_network,
+    await_standby,
+    check_unlocked,
+    check_verdict,
+    fetch_plan,
+    follow,
+    local_author,
+    submit,
+)
 from .image_supply import ImageOptions, ImageSupply, make_inspection
-from .reachability import Verdict, list_untried, try_addresses
+from .reachability import list_untried, try_addresses
 from .replicas import restart_replica
 from .takeover import taking_over
 
@@ -46,7 +58,7 @@ class Options:
     """How to deploy.
 
     :ivar dry_run: whether to stop after the plan, with nothing pulled, built or stored
-    :ivar wait: whether to return only when the release's monitoring is over
+    :ivar wait: when to return
     :ivar pull: missing, always or never for all services; "" for what each says
     :ivar allow_downtime: whether it succeeds although a replica that was waiting for its machine still does
     :ivar probe_image: an image with ``nc`` that machines have
@@ -60,7 +72,7 @@ class Options:
 
     policy: Policy = field(default_factory=Policy)
     dry_run: bool = False
-    wait: bool = True
+    wait: Until = Until.END
     pull: str = ""
     allow_downtime: bool = False
     probe_image: str = "flotilla/busybox:1"
@@ -97,10 +109,29 @@ class Outcome:
     def changed(self) -> bool:
         return bool(self.plan.changes or self.other_changes)
 
-    def try_addresses(self, cluster: Cluster, dry_run: bool) -> list[Verdict]:
+    def try_addresses(self, cluster: Cluster, dry_run: bool) -> list[AddressReport]:
         """Return what is known of each address of the application, once machines have tried it."""
         release = self.plan.release
+        if self.status and self.status.addresses:
+            return list(self.status.addresses)
         return list_untried(release, self.before) if dry_run else try_addresses(cluster, release, self.before)
+
+    @property
+    def running(self) -> ReleaseStatus | None:
+        """The release that runs now; None if there is none."""
+        if self.plan.release.removes:
+            return None
+        return self.status or self.before.application.current
+
+    def describe_verdict(self) -> dict[str, str] | None:
+        """Return the verdict on the release that runs, for programs; None while it is open."""
+        return self.running.verdict.describe() if self.running and self.running.has_verdict else None
+
+    def list_doubts(self) -> list[str]:
+        """Return a warning if the release that was followed has an unknown verdict."""
+        if self.status and self.status.finding == Finding.UNKNOWN:
+            return [f"the verdict on release {self.status.number} is unknown: {self.status.verdict.evidence}"]
+        return []
 
     def describe_clone(self) -> str:
         """Return what a user has to know of a clone; "" for any other application."""
@@ -119,7 +150,7 @@ class Outcome:
 def apply(application: Application, cluster: Cluster, options: Options, observer: Observer) -> Outcome:
     """Make the cluster run an application, and return when it is up.
 
-    Raises RefusedError if the preflight fails, ReleaseFailedError if the release does, and CtlError otherwise.
+    Raises RefusedError if the preflight fails, ReleaseFailedError or VerdictError if the release does, else CtlError.
     """
     return _Run(application, cluster, options, observer).run()
 
@@ -191,6 +222,7 @@ class _Run:
         status = self._release(deploy, plan, has_new_files=bool({*plan.new_files} - replaced))
         # last, as a certificate has no versions: it is served at once, and the one before is gone
         self._cluster.store_files(self._name, certificates)
+        check_verdict(self._name, status)
         self._restart_outdated(plan, status is not None)
         self._require_machines(plan, status is not None)
         if not plan.clone and any(service.standby for service in deploy.deployment.services):
@@ -242,15 +274,20 @@ class _Run:
         plan = replace(plan, changes=holder.changes)
         self._observer.planned(plan)
         status = follow(self._cluster, self._state.application, holder.number, self._observer, self._options.wait)
+        check_verdict(self._name, status)
         return Outcome(self._state, plan, status)
 
     def _release(self, deploy: Deploy, plan: ReleasePlan, has_new_files: bool) -> ReleaseStatus | None:
-        """Ask for the release and follow it, unless nothing changes and all units are up."""
+        """Ask for the release and follow it, unless nothing changes and all is well."""
         state, latest, takeover = self._state, self._state.application.latest, plan.takeover
         has_new_files = has_new_files or plan.release.secrets != state.release.secrets
-        if not plan.changes and not has_new_files and all(unit.up or unit.unplaced for unit in state.own_units):
+        is_well = all(unit.up or unit.unplaced for unit in state.own_units) and not state.application.needs_new_verdict
+        if not plan.changes and not has_new_files and is_well:
             if latest and latest.has_failed and not latest.seen:
                 self._cluster.acknowledge(self._name, latest.number)
+            active = state.application.active
+            if active and active.state == MONITORING and self._options.wait is not Until.UP:  # as after Ctrl-C
+                return follow(self._cluster, state.application, active.number, self._observer, self._options.wait)
             return None
         self._check_backups(deploy.deployment, plan)
         if takeover:
@@ -260,7 +297,7 @@ class _Run:
         with taking_over(self._cluster, takeover) if takeover else contextlib.nullcontext():
             history, number = submit(self._cluster, self._name, request)
             # the old containers can come back only until they are removed
-            return follow(self._cluster, history, number, self._observer, self._options.wait or bool(takeover))
+            return follow(self._cluster, history, number, self._observer, Until.END if takeover else self._options.wait)
 
     def _check_backups(self, deployment: Deployment, plan: ReleasePlan) -> None:
         """Have the machines of the data open a repository whose settings are new. Raises RefusedError."""

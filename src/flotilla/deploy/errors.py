@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from ..messages.errors import CtlError
 from ..messages.releases import FAILED, ReleaseStatus
 from ..messages.secrets import show_placeholders
+from ..plan.reachability import list_advice
 
 
 class RefusedError(CtlError):
@@ -30,3 +31,11 @@ class ReleaseFailedError(CtlError):
             "\n  ".join([f"{self.summary}; its journal ends with:", *status.logs]) if status.logs else self.summary
         )
         self.status = status
+
+
+class VerdictError(CtlError):
+    """A release is deployed and stays so, but an address no longer answers, or its replicas could not be observed."""
+
+    def __init__(self, application: str, status: ReleaseStatus) -> None:
+        text = f"Release {status.number} of {application} {status.describe_problem()}"
+        super().__init__("\n  ".join([text, *list_advice(status.addresses)]))

@@ -13,6 +13,7 @@ import socket
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
+from enum import Enum
 
 from ..client.applications import Cluster
 from ..common import codec
@@ -27,7 +28,7 @@ from ..messages.service_names import name_replicas
 from ..messages.volumes import STANDBY_RETRY
 from ..plan.release import ReleasePlan
 from ..spec.request import REQUEST_MAX, ReleaseRequest
-from .errors import RefusedError, ReleaseFailedError
+from .errors import RefusedError, ReleaseFailedError, VerdictError
 from .reachability import identify_firewalls
 
 #: Seconds for which the cluster may be unreachable while a release is followed, as when a leader has died.
@@ -35,6 +36,14 @@ PATIENCE = 60.0
 #: Seconds for which units may be down after their volumes have got snapshots.
 START_SECONDS = 300.0
 _NAMED = 5  # machines in one sentence
+
+
+class Until(Enum):
+    """How long a release is followed: until it is up, until it has a verdict, or to the end of its watch."""
+
+    UP = "up"
+    VERDICT = "verdict"
+    END = "end"
 
 
 class Observer:
@@ -99,11 +108,11 @@ def submit(cluster: Cluster, application: str, request: ReleaseRequest) -> tuple
     return history, next(one.number for one in history.releases if one.token == request.token)
 
 
-def _news(cluster: Cluster, history: Application, status: ReleaseStatus, observer: Observer) -> Application:
+def _news(cluster: Cluster, history: Application, status: ReleaseStatus, with_progress: bool) -> Application:
     end = time.monotonic() + PATIENCE
     while True:
         try:
-            return cluster.news(history, status, observer.wants_progress)
+            return cluster.news(history, status, with_progress)
         except UnreachableError as error:
             if time.monotonic() > end:
                 raise UnreachableError(
@@ -114,23 +123,23 @@ def _news(cluster: Cluster, history: Application, status: ReleaseStatus, observe
 
 
 def until_ended(
-    cluster: Cluster, history: Application, number: int, observer: Observer, wait: bool
+    cluster: Cluster, history: Application, number: int, observer: Observer, wait: Until
 ) -> ReleaseStatus | None:
-    """Return a release's status once it is up or has failed; None if the application is gone.
-
-    :param wait: whether "up" means that its monitoring is over too
-    """
+    """Return a release's status once it has come so far or has failed; None if the application is gone."""
     while status := history.release(number):
         observer.progress(status)
-        if status.has_failed or status.state == DEPLOYED or (status.state == MONITORING and not wait):
+        is_enough = wait is Until.UP or (wait is Until.VERDICT and status.has_verdict)
+        if status.has_failed or status.state == DEPLOYED or (status.state == MONITORING and is_enough):
             return status
-        history = _news(cluster, history, status, observer)
+        history = _news(cluster, history, status, observer.wants_progress or status.state == MONITORING)
     if history.releases:
         raise CtlError(f"release {number} of {history.name} was replaced by a newer one: see 'flotilla history'")
     return None
 
 
-def follow(cluster: Cluster, history: Application, number: int, observer: Observer, wait: bool) -> ReleaseStatus | None:
+def follow(
+    cluster: Cluster, history: Application, number: int, observer: Observer, wait: Until
+) -> ReleaseStatus | None:
     """Follow a release as :func:`until_ended` does, and then until all machines lead to what runs.
 
     Raises ReleaseFailedError if it has failed, and CtlError if a machine does not.
@@ -144,9 +153,15 @@ def follow(cluster: Cluster, history: Application, number: int, observer: Observ
         with contextlib.suppress(CtlError):
             await_network(cluster, history.name)
         raise ReleaseFailedError(history.name, status)
-    if status:
+    if status and not status.needs_attention:  # else check_verdict has more to tell
         await_network(cluster, history.name)
     return status
+
+
+def check_verdict(application: str, status: ReleaseStatus | None) -> None:
+    """Raise VerdictError if a release that :func:`follow` has returned needs attention."""
+    if status and status.needs_attention:
+        raise VerdictError(application, status)
 
 
 def network_errors(application: str, network: ApplicationNetwork, reports: Sequence[MachineReport]) -> Iterator[str]:

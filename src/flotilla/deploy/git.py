@@ -27,6 +27,7 @@ from ..client.session import Session, tell
 from ..common import protocol
 from ..common.layout import installed
 from ..messages.errors import CtlError, UsageError, VersionError
+from ..messages.releases import UNOBSERVED
 from ..runtime.sd_notify import notify
 
 #: In place of a playbook: the job deploys compose files or a folder of Quadlets itself.
@@ -258,6 +259,8 @@ class Deployer:
             status = again or f"deploys commit {short(commit)}"
             notify(f"RELOADING=1\nERRNO={int(bool(again))}\nSTATUS={sentence(status, MOST_TOLD)}")
             problem = refusal or self._deploy(commit)
+            if UNOBSERVED in problem:  # no fault of the commit: it stays due, and the last good one does not come back
+                raise CtlError(f"commit {short(commit)}: {problem}")
             tell(f"{commit} {f'failed: {problem}' if problem else 'came up'}")
             if problem and version == head:
                 problem = f"commit {short(commit)} ({title[:60]}) failed: {problem}"

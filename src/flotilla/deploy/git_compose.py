@@ -12,6 +12,7 @@ from pathlib import Path
 
 from ..client.applications import Cluster
 from ..client.session import tell
+from ..plan.reachability import list_advice
 from ..plan.release import ReleasePlan
 from ..spec import keys
 from ..spec.keys import key
@@ -21,7 +22,6 @@ from .apply import Options, apply
 from .build import Builder
 from .errors import RefusedError
 from .follow import Observer
-from .reachability import list_advice
 from .sources import Sources
 
 _VARIABLES_HINT = (
@@ -99,8 +99,8 @@ def deploy_compose(
         author=f"git job on {socket.gethostname()}",
         commit=commit,
     )
-    verdicts = apply(Application.read(sources, cluster), cluster, options, _Journal()).try_addresses(
-        cluster, dry_run=False
-    )
-    for line in (*(one.message for one in verdicts), *(f"warning: {text}" for text in list_advice(verdicts))):
+    outcome = apply(Application.read(sources, cluster), cluster, options, _Journal())
+    addresses = outcome.try_addresses(cluster, dry_run=False)
+    warnings = (*list_advice(addresses), *outcome.list_doubts())
+    for line in (*(one.message for one in addresses), *(f"warning: {text}" for text in warnings)):
         tell(line)

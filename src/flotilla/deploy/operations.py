@@ -22,9 +22,11 @@ from .apply import Options, Outcome
 from .errors import RefusedError, ReleaseFailedError
 from .follow import (
     Observer,
+    Until,
     await_network,
     await_standby,
     check_unlocked,
+    check_verdict,
     fetch_plan,
     follow,
     local_author,
@@ -50,18 +52,21 @@ def _carry_out(
         plan.changes
         or (request.apply_secrets and plan.release.secrets != state.release.secrets)
         or (plan.release.removes and state.application.releases)
+        or state.application.needs_new_verdict
         or not all(one.up for one in state.own_units)
     )
     if options.dry_run or not has_work:
         return Outcome(state, plan)
     history, number = submit(cluster, state.application.name, request)
-    return Outcome(state, plan, follow(cluster, history, number, observer, options.wait))
+    status = follow(cluster, history, number, observer, options.wait)
+    check_verdict(state.application.name, status)
+    return Outcome(state, plan, status)
 
 
 def remove(cluster: Cluster, state: ClusterState, options: Options, observer: Observer) -> Outcome:
     """Remove an application's units, files and history; its volumes stay. Raises CtlError."""
     request = replace(options.make_request(state), remove=True)
-    return _carry_out(cluster, state, request, replace(options, wait=True), observer)
+    return _carry_out(cluster, state, request, replace(options, wait=Until.END), observer)
 
 
 def scale(
@@ -117,7 +122,7 @@ def roll_back(cluster: Cluster, state: ClusterState, number: int, options: Optio
         if questions := warn_of_migrations(state, holder.number - 1):
             observer.confirm(questions)
         history = cluster.cancel(state.application.name, holder.number, options.author or local_author())
-        status = until_ended(cluster, history, holder.number, observer, wait=False)
+        status = until_ended(cluster, history, holder.number, observer, wait=Until.UP)
         if status and status.state in (DEPLOYED, MONITORING):
             raise RefusedError([f"release {holder.number} has come up meanwhile: run this again to roll it back"])
         if status and status.state != ROLLED_BACK:

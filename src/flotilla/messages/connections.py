@@ -86,3 +86,19 @@ class Firewall:
             FIREWALLD: f"firewall-cmd {options} && firewall-cmd --permanent {options}",
             NFTABLES: f"nft insert rule {self.place} {protocol} dport {span} accept",
         }.get(self.name, f"iptables -I INPUT -p {protocol} --dport {span} -j ACCEPT")
+
+
+@dataclass(frozen=True)
+class AddressReport:
+    """What is known of one address of an application.
+
+    :ivar answers: whether all connections reached the service; None if that could not be found out
+    :ivar message: the same as a sentence, with what was tried
+    :ivar advice: what to do about it, a sentence each
+    """
+
+    service: str
+    url: str
+    answers: bool | None
+    message: str
+    advice: tuple[str, ...] = ()

@@ -64,7 +64,7 @@ class AddressView:
 
 @dataclass(frozen=True)
 class ReleaseView:
-    """A line of the history. ``created`` is in seconds since the epoch."""
+    """A line of the history. ``created`` is in seconds since the epoch; ``verdict`` is that in one word."""
 
     number: int
     state: str
@@ -74,6 +74,9 @@ class ReleaseView:
     summary: str = ""
     message: str = ""
     is_current: bool = False
+    verdict: str = "open"
+    evidence: str = ""
+    needs_attention: bool = False
 
 
 @dataclass(frozen=True)

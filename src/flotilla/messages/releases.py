@@ -25,12 +25,17 @@ from ..common.network import NO_NETWORK, ApplicationNetwork
 from ..common.unit.claim import NO_CLAIMS, Claims
 from ..common.unit.option import UnitOption
 from ..common.unit.records import BUILT
+from .connections import AddressReport
 from .protection import RestorePlan
+from .verdict import Finding, Verdict
 from .volumes import Volume
 
 DEPLOYING, MONITORING, DEPLOYED = "deploying", "monitoring", "deployed"
 ROLLING_BACK, ROLLED_BACK, FAILED = "rolling-back", "rolled-back", "failed"
 ACTIVE = (DEPLOYING, MONITORING, ROLLING_BACK)
+
+#: What is said of a release whose replicas could not be observed. The git job finds it in a playbook's output.
+UNOBSERVED = "is deployed, but could not be observed"
 
 CREATE, UPDATE, REMOVE = "create", "update", "remove"
 
@@ -188,6 +193,10 @@ class ReleaseStatus:
     :ivar message: why it failed
     :ivar logs: the last lines of the unit that failed
     :ivar seen: whether a client has reported its failure to a person; until then the cluster has a notice
+    :ivar verdict: without evidence while it is open; one that replaces nothing may get it before its watch ends
+    :ivar unobserved: whether the verdict is unknown because replicas could not be observed at the end of the watch
+    :ivar answered: the keys of the addresses that answered before it; None until they were tried
+    :ivar addresses: what its addresses did when it was judged
     """
 
     number: int = 0
@@ -205,10 +214,48 @@ class ReleaseStatus:
     logs: tuple[str, ...] = ()
     seen: bool = False
     ended: int = 0
+    verdict: Verdict = field(default=Verdict())
+    unobserved: bool = False
+    answered: tuple[str, ...] | None = None
+    addresses: tuple[AddressReport, ...] = ()
+
+    def __post_init__(self) -> None:
+        """Derive the verdict of a release that has not stayed up, and of one that protocol 2 has stored without any."""
+        if self.state in (ROLLING_BACK, ROLLED_BACK, FAILED):
+            object.__setattr__(self, "verdict", Verdict(Finding.FAILED, self.message or self.state, self.ended))
+        elif self.state == DEPLOYED and not self.has_verdict:
+            text = "An earlier version of the cluster has deployed it, and kept no evidence"
+            object.__setattr__(self, "verdict", Verdict(evidence=text))
+
+    @property
+    def has_verdict(self) -> bool:
+        return bool(self.verdict.evidence)
+
+    @property
+    def finding(self) -> str:
+        """The verdict in one word: proved, failed, unknown or open."""
+        return self.verdict.finding.value if self.has_verdict else "open"
 
     @property
     def has_failed(self) -> bool:
+        """Whether it has ended without being deployed."""
         return self.state in (ROLLED_BACK, FAILED)
+
+    @property
+    def needs_attention(self) -> bool:
+        """Whether it has ended so that a command must not end with 0.
+
+        An unknown verdict on replicas that were seen running does not count: a worker may never listen.
+        """
+        return self.has_failed or (self.state == DEPLOYED and (self.verdict.has_failed or self.unobserved))
+
+    def describe_problem(self) -> str:
+        """Return the words that follow "release 7 of shop" if it needs attention."""
+        if self.has_failed:
+            what = "was rolled back" if self.state == ROLLED_BACK else "failed"
+        else:
+            what = UNOBSERVED if self.unobserved else "is deployed, but has failed"
+        return f"{what}: {self.verdict.evidence}{self.migrations_note}"
 
     @property
     def migrations_note(self) -> str:
@@ -295,6 +342,11 @@ class Application:
         """The release that is changing units now, so that no other can be submitted."""
         active = self.active
         return active if active and active.state != MONITORING and active.changes else None
+
+    @property
+    def needs_new_verdict(self) -> bool:
+        """Whether the current release runs with a bad verdict, so that a deployment without changes judges it again."""
+        return self.current is not None and self.current.state == DEPLOYED and self.current.needs_attention
 
     @property
     def base(self) -> tuple[int, int]:

@@ -99,18 +99,22 @@ def _add_format(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--format", choices=("table", "json"), default="table", help="json is for programs")
 
 
+def _add_wait(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("-d", "--detach", action="store_true", help="return when it is up, without its verdict")
+    parser.add_argument("--wait", action="store_true", help="wait for the whole watch, also if nothing is replaced")
+
+
 def _add_release(parser: argparse.ArgumentParser, waits: bool = True) -> None:
     """Add the flags of the commands that make a release."""
     parser.add_argument("--dry-run", action="store_true", help="show what would change, and change nothing")
     if waits:
-        parser.add_argument("--wait", action="store_true", help="also wait until the cluster has stopped watching it")
+        _add_wait(parser)
     _add_format(parser)
 
 
 def _add_up(parser: argparse.ArgumentParser) -> None:
     _add_release(parser)
     parser.add_argument("--no-deps", action="store_true", help="leave the dependencies of named services as they are")
-    parser.add_argument("-d", "--detach", action="store_true", help="accepted; replicas always run in the background")
     parser.add_argument(
         "--remove-orphans", action="store_true", help="accepted; services that the file lacks always go"
     )
@@ -252,7 +256,7 @@ def _add_secret(parent: argparse.ArgumentParser) -> None:
     source.add_argument("--generate", action="store_true", help="give a random value to those that have none")
     source.add_argument("--from-env", action="store_true", help="take the values from the environment or .env")
     source.add_argument("--previous", action="store_true", help="bring back the values that were replaced")
-    store.add_argument("--wait", action="store_true", help="also wait until the cluster has stopped watching it")
+    _add_wait(store)
     _add_format(verb("ls", "list the secrets and who uses them, without their values", "ls"))
     remove = verb("rm", "remove secrets that nothing uses, after asking", "rm OLD_TOKEN")
     remove.add_argument("names", nargs="+", metavar="NAME")
@@ -406,7 +410,7 @@ class _Verb:
 
 _VERBS = (
     _Verb(
-        "up -f compose.yaml --wait",
+        "up -f compose.yaml",
         "releases",
         "deploy the compose file as a new release, if anything has changed",
         _add_services,

@@ -15,14 +15,14 @@ from ...deploy import operations
 from ...deploy.application import Application
 from ...deploy.apply import Options, Outcome, apply
 from ...deploy.build import stream_build
-from ...deploy.follow import Observer
+from ...deploy.follow import Observer, Until
 from ...deploy.images import found_on, is_pinned
-from ...deploy.reachability import list_advice
 from ...messages.errors import CtlError, UsageError
 from ...messages.machine_calls import InspectImages, PullImages
 from ...messages.machine_requests import MachineRequest
 from ...messages.releases import MONITORING, ROLLED_BACK, Clone
 from ...messages.service_names import short_name
+from ...plan.reachability import list_advice
 from ...spec.protection import parse_duration
 from ...spec.request import Policy
 from ..fleetctl.table import to_json
@@ -30,8 +30,15 @@ from .context import Context, confirm
 from .progress import Messages, Progress
 
 
+def read_wait(context: Context) -> Until:
+    """Return how long the flags ask to follow a release. ``--wait`` wins over ``-d``, as with docker compose."""
+    if getattr(context.arguments, "wait", False):
+        return Until.END
+    return Until.UP if getattr(context.arguments, "detach", False) else Until.VERDICT
+
+
 def _options(context: Context) -> Options:
-    return Options(dry_run=context.arguments.dry_run, wait=getattr(context.arguments, "wait", False))
+    return Options(dry_run=context.arguments.dry_run, wait=read_wait(context))
 
 
 def _release(context: Context, run: Callable[[Observer], Outcome]) -> Outcome:
@@ -42,15 +49,16 @@ def _release(context: Context, run: Callable[[Observer], Outcome]) -> Outcome:
     except KeyboardInterrupt:
         err(f"\nIf a release was submitted, the cluster finishes it or rolls it back: see 'flotilla -p {name} history'")
         raise
-    verdicts = outcome.try_addresses(context.cluster, options.dry_run)
+    addresses = outcome.try_addresses(context.cluster, options.dry_run)
     if context.as_json:
         record = {
             "application": name,
             "changed": outcome.changed,
             "release": outcome.status and outcome.status.number,
             "state": outcome.status and outcome.status.state,
+            "verdict": outcome.describe_verdict(),
             "changes": [asdict(change) for change in outcome.plan.changes],
-            "addresses": [asdict(one) for one in verdicts],
+            "addresses": [asdict(one) for one in addresses],
             "warnings": outcome.plan.warnings,
         }
         sys.stdout.write(to_json(record))
@@ -64,8 +72,8 @@ def _release(context: Context, run: Callable[[Observer], Outcome]) -> Outcome:
             )
         )
     elif not outcome.plan.release.removes:
-        out("\n".join([*outcome.other_changes, *(one.message for one in verdicts), describe_outcome(name, outcome)]))
-    for text in list_advice(verdicts):
+        out("\n".join([*outcome.other_changes, *(one.message for one in addresses), describe_outcome(name, outcome)]))
+    for text in (*(outcome.list_doubts() if context.as_json else ()), *list_advice(addresses)):
         err(f"warning: {text}")
     return outcome
 
@@ -74,17 +82,23 @@ def describe_outcome(name: str, outcome: Outcome) -> str:
     """Return the sentence with which a command that may make a release ends."""
     status, current = outcome.status, outcome.before.application.current
     if status is None:
-        return f"{name} is up to date{f' at release {current.number}' if current else ''}."
+        text = f"{name} is up to date{f' at release {current.number}' if current else ''}."
+        return f"{text} Its verdict is open." if current and not current.has_verdict else text
+    title = f"Release {status.number} of {name}"
     if status.state == ROLLED_BACK:
-        return f"Release {status.number} of {name} is cancelled and rolled back{status.migrations_note}."
-    if stopped := [short_name(name, one) for one in outcome.plan.stopped_services]:
-        return f"Release {status.number} of {name} is deployed. Stopped until 'flotilla start': {', '.join(stopped)}."
+        return f"{title} is cancelled and rolled back{status.migrations_note}."
+    stopped = ", ".join(short_name(name, one) for one in outcome.plan.stopped_services)
+    if status.has_verdict and not status.verdict.is_proved:
+        sentences = [f"{title} is deployed, but its verdict is unknown: {status.verdict.evidence}."]
+    else:
+        sentences = [f"{title} is {'deployed' if stopped else 'up'}."]
+    if stopped:
+        sentences.append(f"Stopped until 'flotilla start': {stopped}.")
+    if not status.has_verdict:
+        sentences.append("Its verdict is open.")
     if status.state == MONITORING:
-        return (
-            f"Release {status.number} of {name} is up. The cluster watches it for {status.monitor} s"
-            " more, and rolls it back if a replica fails."
-        )
-    return f"Release {status.number} of {name} is up."
+        sentences.append(f"The cluster watches it for {status.monitor} s more, and rolls it back if a replica fails.")
+    return " ".join(sentences)
 
 
 def _read_clone(context: Context) -> Clone | None:
@@ -110,7 +124,7 @@ def up_command(context: Context) -> int:
     options = Options(
         policy,
         dry_run=given.dry_run,
-        wait=given.wait,
+        wait=read_wait(context),
         pull=given.pull,
         rebuild=given.build,
         allow_downtime=given.allow_downtime,

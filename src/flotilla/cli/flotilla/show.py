@@ -24,6 +24,7 @@ from .context import Context
 T = TypeVar("T")
 
 _SECONDS = 30.0
+_NOT_IN_HISTORY = ("token", "progress", "seen", "unobserved", "answered", "addresses")
 
 
 def print_records(context: Context, records: Sequence[Mapping[str, object]], rows: Sequence[Sequence[object]]) -> None:
@@ -146,7 +147,7 @@ def _summarise(application: ApplicationView) -> list[object]:
     release = application.releases[0]
     services = [one for one in application.replicas if not one.schedule and one.state != "completed"]
     running = f"{sum(one.state == 'running' for one in services)}/{len(services)}"
-    return [application.name, running, release.number, release.state, format_minute(release.created)]
+    return [application.name, running, release.number, release.state, release.verdict, format_minute(release.created)]
 
 
 def status_command(context: Context) -> int:
@@ -166,7 +167,10 @@ def status_command(context: Context) -> int:
     if overview.applications:
         out(
             format_rows(
-                [["APPLICATION", "RUNNING", "RELEASE", "STATE", "CREATED"], *map(_summarise, overview.applications)]
+                [
+                    ["APPLICATION", "RUNNING", "RELEASE", "STATE", "VERDICT", "CREATED"],
+                    *map(_summarise, overview.applications),
+                ]
             )
         )
     out("\n- ".join(["Needs attention:", *attention]) if attention else "Nothing needs attention.")
@@ -180,6 +184,7 @@ def ls_command(context: Context) -> int:
             "name": one.name,
             "release": one.latest.number,
             "state": one.latest.state,
+            "verdict": one.latest.verdict.describe() if one.latest.has_verdict else None,
             "created": one.latest.created,
             "units_up": one.up,
             "units": one.units,
@@ -189,12 +194,19 @@ def ls_command(context: Context) -> int:
         for one in summaries
     ]
     rows = [
-        [one.name, f"{one.up}/{one.units}", one.latest.number, one.latest.state, format_minute(one.latest.created)]
+        [
+            one.name,
+            f"{one.up}/{one.units}",
+            one.latest.number,
+            one.latest.state,
+            one.latest.finding,
+            format_minute(one.latest.created),
+        ]
         for one in summaries
     ]
-    rows.insert(0, ["NAME", "UP", "RELEASE", "STATE", "CREATED"])
+    rows.insert(0, ["NAME", "UP", "RELEASE", "STATE", "VERDICT", "CREATED"])
     if any(one.clone_of for one in summaries):
-        from ...messages.volumes import time_text
+        from ...messages.verdict import time_text
 
         clones = (one.clone_of + f", until {time_text(one.expires)}" * bool(one.expires) for one in summaries)
         rows = [[*row, cell] for row, cell in zip(rows, ["CLONE OF", *clones], strict=True)]
@@ -206,7 +218,8 @@ def history_command(context: Context) -> int:
     history = context.state.application
     records = [
         {
-            **{key: value for key, value in asdict(one).items() if key not in ("token", "progress", "seen")},
+            **{key: value for key, value in asdict(one).items() if key not in _NOT_IN_HISTORY},
+            "verdict": one.verdict.describe() if one.has_verdict else None,
             "current": one == history.current,
         }
         for one in history.releases
@@ -215,6 +228,7 @@ def history_command(context: Context) -> int:
         [
             f"{one.number}{' *' * (one == history.current)}",
             one.state,
+            one.finding,
             format_minute(one.created),
             one.author,
             one.commit[:8] + one.commit[40:],
@@ -222,7 +236,9 @@ def history_command(context: Context) -> int:
         ]
         for one in history.releases
     ]
-    print_records(context, records, [["RELEASE", "STATE", "CREATED", "BY", "COMMIT", "CHANGES"], *rows])
-    if (latest := history.latest) and latest.message and not context.as_json:
-        out("\n  ".join([f"\nRelease {latest.number}: {latest.message}{latest.migrations_note}", *latest.logs]))
+    print_records(context, records, [["RELEASE", "STATE", "VERDICT", "CREATED", "BY", "COMMIT", "CHANGES"], *rows])
+    if (latest := history.latest) and latest.finding in ("failed", "unknown") and not context.as_json:
+        out(
+            "\n  ".join([f"\nRelease {latest.number}: {latest.verdict.evidence}{latest.migrations_note}", *latest.logs])
+        )
     return 0

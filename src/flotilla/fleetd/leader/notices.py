@@ -20,7 +20,7 @@ from ...common.unit.faults import SYSTEMD
 from ...common.unit.file import runs_once
 from ...common.unit.records import KEPT, Unit
 from ...messages.protection import CHECK, COMMITTED, MIGRATE, RESTORE, VERIFY
-from ...messages.releases import ROLLED_BACK, ReleaseStatus
+from ...messages.releases import ReleaseStatus
 from ...messages.service_names import name_replica, short_name
 from ...messages.verdict import time_text
 from ...messages.volumes import BACKUP, UNCHECKED, StoredSnapshot, VolumeIndex, advise_on_loss
@@ -301,18 +301,17 @@ def _due(assigned: Assignment | None, state: UnitState | None) -> str:
 
 
 def _describe_failure(name: str, release: ReleaseStatus, is_latest: bool = True) -> Notice:
-    what = "was rolled back" if release.state == ROLLED_BACK else "failed"
     text = (
-        f"release {release.number} of {name} {what}: {release.message}{release.migrations_note}; see 'flotilla -p"
+        f"release {release.number} of {name} {release.describe_problem()}; see 'flotilla -p"
         f" {name} history'{', and deploy again' if is_latest else '; a later release has followed'}"
     )
     return Notice("release", f"{name} {release.number}", _line(text))
 
 
 def of_releases(records: ClusterRecords) -> Iterator[Notice]:
-    """Releases that have failed while nobody waited for them."""
+    """Yield the releases that have failed while nobody waited for them, and those that run with a bad verdict."""
     for name, application in records.applications.items():
-        if (latest := application.latest) and latest.has_failed and not latest.seen:
+        if (latest := application.latest) and latest.needs_attention and not (latest.seen and latest.has_failed):
             yield _describe_failure(name, latest)
 
 
@@ -327,7 +326,7 @@ def list_new_failures(
     for name, application in records.applications.items():
         known = next((one.number for one in application.releases if one.token == told.get(name)), 0)
         for one in application.releases:
-            if one.has_failed and one.number > known and one.created > now - FAILURES_TOLD:
+            if one.needs_attention and one.number > known and one.created > now - FAILURES_TOLD:
                 new.append(_describe_failure(name, one, one == application.latest))
                 after[name] = one.token
     return new, after

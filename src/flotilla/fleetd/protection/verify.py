@@ -134,6 +134,8 @@ async def _start_clone(run: Run, admission: Admission, copy: RestorePlan) -> Non
         raise UntriedError("its clone was removed meanwhile: verify again")
     if status.state == ROLLED_BACK and copy.origin == STANDBY:  # it has not got its snapshot, as in a full pool
         raise UntriedError(status.message)
+    if status.unobserved:
+        raise UntriedError(status.verdict.evidence)
     if status.has_failed:
         raise WorkError("\n  ".join([f"{copy.title} does not start: {status.message}", *status.logs[-5:]]))
     running = {

@@ -8,20 +8,28 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ...messages.releases import DEPLOYED, DEPLOYING, FAILED, KEPT, MONITORING, Application, Release, ReleaseStatus
+from ...messages.verdict import Verdict
 
 
 def with_status(application: Application, status: ReleaseStatus) -> Application:
     """Return the history with another status for the release of that number.
 
-    A release that has ended without a rollback also ends the monitoring of those before it.
+    A release that has ended without a rollback also ends the monitoring of those before it. It has taken their
+    watch over, so its verdict is theirs.
     """
     ends = status.state in (DEPLOYED, FAILED)
 
     def updated(release: ReleaseStatus) -> ReleaseStatus:
         if release.number == status.number:
             return status
-        is_earlier = release.number < status.number
-        return replace(release, state=DEPLOYED) if ends and is_earlier and release.state == MONITORING else release
+        if not (ends and release.number < status.number and release.state == MONITORING):
+            return release
+        if status.state == DEPLOYED:
+            return replace(release, state=DEPLOYED, verdict=status.verdict, unobserved=status.unobserved)
+        verdict = Verdict(
+            evidence=f"Release {status.number} has cut its watch short, and failed: see 'flotilla history'"
+        )
+        return replace(release, state=DEPLOYED, verdict=verdict, unobserved=True)
 
     return replace(application, releases=tuple(map(updated, application.releases)))
 
@@ -33,7 +41,12 @@ def with_new_release(application: Application, status: ReleaseStatus) -> Applica
     a job that deploys every minute must not push out the releases that one could roll back to.
     """
     latest, current = application.latest, application.current
-    earlier = [replace(release, progress=(), logs=()) for release in application.releases]
+    if current and application.needs_new_verdict and not status.changes:
+        status = replace(status, answered=current.answered)  # what that one has lost is still missed
+    earlier = [
+        replace(release, progress=(), logs=(), addresses=(), answered=release.answered if release == current else None)
+        for release in application.releases
+    ]
     if latest and not latest.changes and not status.changes:
         earlier.pop()
     elif latest and latest.state == DEPLOYING:
@@ -45,8 +58,9 @@ def with_new_release(application: Application, status: ReleaseStatus) -> Applica
 
 
 def with_inherited_watch(release: Release, application: Application, current: Release) -> Release:
-    """Return a new release that also watches the replicas of the current one, if their watch is not over."""
-    if not application.active or application.active.state != MONITORING:
+    """Return a new release that also watches the replicas of the current one, if their watch has come to no end."""
+    status = application.current
+    if not status or not (status.state == MONITORING or status.unobserved):
         return release
     staying = {unit.name for unit in release.units if unit.state == "launched"} - {*release.replaced, *release.created}
     replaced, created = staying.intersection(current.replaced), staying.intersection(current.created)

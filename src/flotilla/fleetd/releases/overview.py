@@ -88,6 +88,9 @@ def describe_application(
         ReleaseView(
             *(one.number, one.state, one.created, one.author, one.commit, one.summary(name), one.message),
             is_current=one == history.current,
+            verdict=one.finding,
+            evidence=one.verdict.evidence,
+            needs_attention=one.needs_attention,
         )
         for one in reversed(history.releases)
     )

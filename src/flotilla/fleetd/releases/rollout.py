@@ -11,7 +11,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections import Counter
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -31,8 +30,7 @@ from ...common.unit.actions import (
     steps,
 )
 from ...common.unit.claim import Claims
-from ...messages.figures import ReadFigures
-from ...messages.machine_calls import ListUnhealthyUnits, ReportNetwork
+from ...messages.machine_calls import ReportNetwork
 from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.releases import (
     DEPLOYED,
@@ -48,7 +46,7 @@ from ...messages.releases import (
     ReleaseUnit,
     ServiceProgress,
 )
-from ...messages.service_names import name_replica, short_name, with_replica_names
+from ...messages.service_names import name_replica, with_replica_names
 from ...plan.render.replica import START_SECONDS
 from ...plan.secrets import Mask
 from ...runtime.link import Link, MachineCall
@@ -60,13 +58,10 @@ from ..cluster.remote_exec import Answer, Request, ask_machine
 from ..data.migrations import has_stopped_service, list_pending
 from ..data.work import Worker, WorkError, read_current
 from ..leader.loop import LeaderLoop
-from ..streams.figures import gather_figures
-from . import clones, error_rates, history, transition
+from . import clones, history, transition
+from .judgement import Evidence, judge
 from .observe import (
-    FailureDetector,
-    describe_late_failure,
     ends_running_job,
-    find_exit,
     list_failed,
     meets_running_update,
     observe,
@@ -74,17 +69,14 @@ from .observe import (
 )
 from .secrets import SecretStore
 from .store import ReleaseStore
+from .watch import GATHER, Watch, await_change
 
 log = logging.getLogger(__name__)
 
-#: Failures of a replica that has no earlier version, after which the release is rolled back while it is monitored.
-NEW_REPLICA_FAILURES = 5
-GATHER = 0.02  # seconds in which changes that come together are judged together
 PROGRESS_SECONDS = 0.25  # least time between two writes of progress
 UNIT_SECONDS = 0.01  # least time between two judgements, for each unit that is waited for
 WRITE_UNITS = 32  # in one transaction
 STATE_SECONDS = 2.0  # in which the leader hears of a state that a machine has written
-ANSWERS_SECONDS = 3.0  # between two looks at the answers of a release that is monitored
 LOG_SECONDS = 5.0
 LOG_LINE_MAX = 500
 
@@ -191,15 +183,22 @@ class Phase:
             self.is_ending = False
             delay = await e.backoff(delay)
 
+    def _make_watch(self, release: Release) -> Watch:
+        return Watch(self._leader, self._ask, self._open_stream, self._application, self._status, release)
+
     async def _deploy(self, release: Release) -> None:
+        if release.undo_network.routes and release.network.routes and self._status.answered is None:
+            await self._update(answered=await self._make_watch(release).list_answering())
         if error := await self._seed(release):
             await self._end(ROLLING_BACK, message=f"The clone has not got its data: {error}")
         elif failure := await self._converge(release, release.units, release.undo_network, release.network):
             await self._fail(release, failure)
+        elif release.removes:
+            await self._remove()
         elif release.monitor and (release.replaced or release.created):
             await self._end(MONITORING)
         else:
-            await self._succeed(release)
+            await self._succeed(release, await self._make_watch(release).gather())
 
     async def _seed(self, release: Release) -> str:
         """Fill the volumes of a new clone, unless an earlier leader has gone on to its units. Returns why it failed."""
@@ -211,78 +210,24 @@ class Phase:
         return ""
 
     async def _monitor(self, release: Release) -> None:
-        """Watch the replicas of a release, and beside that its answers."""
-        watch = asyncio.create_task(self._watch_answers(release))
-        try:
-            await self._watch_replicas(release, watch)
-        finally:
-            await cancel_and_wait(watch)
-
-    async def _watch_answers(self, release: Release) -> Failure:
-        """Return when a replaced service answers with clearly more errors than before."""
-        replaced = {unit.service for unit in release.units if unit.name in release.replaced}
-        routed = {route.service for route in release.network.routes if route.mode == "http"}
-        if not (call := ReadFigures(tuple(sorted(replaced & routed)), with_answers=True)).services:
-            await asyncio.Event().wait()
-        up_since = self._status.ended or time.time()
-        while True:
-            await asyncio.sleep(ANSWERS_SECONDS)  # the proxies only count
-            machines = {machine: one.name for machine, one in self._leader.records.presence.items()}
-            figures, now = await gather_figures(self._open_stream, machines, call), time.time()
-            for service, own in figures.services.items():
-                old = error_rates.list_old_answers(own.answers, self._application, self._status, now)
-                if rise := error_rates.find_rise([one for one in own.answers if now - one.age > up_since], old):
-                    before = f"{rise[1]} before" if rise[1].requests else "there were none before"
-                    text = f"Service {short_name(self._name, service)} answered {rise[0]} with a status from 500"
-                    unit = next(
-                        one.name for one in release.units if one.service == service and one.name in release.replaced
-                    )
-                    machine = next((at for at, name in self._leader.records.states if name == unit), "")
-                    return Failure(f"{text} ({before})", unit, machine, is_running=True)
-
-    async def _watch_replicas(self, release: Release, answers: asyncio.Task[Failure]) -> None:
-        """Watch the changed replicas until none has failed for ``release.monitor`` seconds."""
-        allowed = dict.fromkeys(release.created, NEW_REPLICA_FAILURES) | dict.fromkeys(release.replaced, 1)
-        failures, detector = Counter[str](), FailureDetector(self._leader.records.states.values())
-        end = time.monotonic() + release.monitor
-        while True:
-            records = self._leader.records
-            launched = {name for name in allowed if name in records.units and records.units[name].desired == LAUNCHED}
-            for state, count in detector.detect(state for state in records.states.values() if state.name in launched):
-                machine, name = state.machine, state.name
-                failures[name] += count
-                end = time.monotonic() + release.monitor
-                if failures[name] >= allowed[name] or state.active == "failed" or state.unhealthy:
-                    what = "turned unhealthy" if state.unhealthy else "failed"
-                    return await self._fail(release, describe_late_failure(self._name, name, machine, what))
-            failure = answers.result() if answers.done() else find_exit(records, launched & {*release.were_running})
-            if failure:
-                return await self._fail(release, failure)
-            if time.monotonic() < end:
-                await self._pause(min(end, time.monotonic() + ANSWERS_SECONDS / 4))
-            elif failure := await self._unhealthy(allowed):
-                return await self._fail(release, failure)
-            elif not failures:
-                return await self._succeed(release)
-            else:
-                return await self._await_recovery(release, failures)
-
-    async def _unhealthy(self, names: Collection[str]) -> Failure | None:
-        """Ask the machines of these replicas for one that fails its health check; its unit runs on all the same."""
-        machines = {machine for machine, name in self._leader.records.states if name in names}
-        for machine, report in (await self._ask(machines, MachineRequest.of(ListUnhealthyUnits()))).items():
-            if report.errors:
-                return Failure(f"The health of the replicas is not known, as machine {machine} {report.failure}")
-            if name := next((name for name in report.get(ListUnhealthyUnits) if name in names), ""):
-                return describe_late_failure(self._name, name, machine, "turned unhealthy")
-        return None
-
-    async def _await_recovery(self, release: Release, names: Collection[str]) -> None:
-        """A replica that keeps failing rests for up to half a minute before each start, and may be resting now."""
-        units = [unit for unit in release.units if unit.name in names and unit.state == LAUNCHED]
-        if failure := await self._wait(release, self._actions(units), names):
+        watch = self._make_watch(release)
+        failure = await watch.run(lambda evidence: self._update(**self._judge(release, evidence)))
+        if watch.failures and not failure:
+            # a replica that keeps failing rests for up to half a minute before each start, and may be resting now
+            units = [unit for unit in release.units if unit.name in watch.failures and unit.state == LAUNCHED]
+            failure = await self._wait(release, self._actions(units), watch.failures)
+        if failure:
             return await self._fail(release, failure)
-        return await self._succeed(release)
+        return await self._succeed(release, await watch.gather())
+
+    def _judge(self, release: Release, evidence: Evidence) -> dict[str, Any]:
+        """Return the fields of the release's status that hold its verdict."""
+        verdict = judge(evidence, time.time())
+        return {
+            "verdict": replace(verdict, evidence=self._prepare_text(verdict.evidence, release)),
+            "unobserved": bool(evidence.unobserved) and not verdict.has_failed,
+            "addresses": tuple(evidence.addresses),
+        }
 
     async def _roll_back(self, release: Release) -> None:
         records = self._leader.records
@@ -299,10 +244,13 @@ class Phase:
         await self._end(ROLLED_BACK, map(e.op_delete, removed))
         return await self._store.prune(self._name)
 
-    async def _succeed(self, release: Release) -> None:
+    async def _succeed(self, release: Release, evidence: Evidence) -> None:
+        removals = (e.op_delete(self._store.keys.file(name)) for name in release.remove_files)
+        await self._end(DEPLOYED, removals, **self._judge(release, evidence))
+
+    async def _remove(self) -> None:
+        """End an application whose units are gone."""
         keys = self._store.keys
-        if not release.removes:
-            return await self._end(DEPLOYED, (e.op_delete(keys.file(name)) for name in release.remove_files))
         if self._application.clone:
             await clones.remove_data(self._worker, self._name)
         # The history goes last: a client takes that for the end, and a next leader would find the files by it.
@@ -318,7 +266,6 @@ class Phase:
         while not await self._store.write(replace(self._application, releases=()), last, [self._leader.guard]):
             await self._reread()
         log.info("application %s is removed", self._name)
-        return None
 
     def _prepare_text(self, text: str, release: Release) -> str:
         """Return a text as the history may keep it: with the names that people know, and without secrets."""
@@ -420,7 +367,7 @@ class Phase:
         return None
 
     async def _ask(self, machines: Iterable[str], request: MachineRequest) -> dict[str, MachineReport]:
-        """Return the reports by machine. That of one which does not answer is empty, and fails no release."""
+        """Return the reports by machine. That of one which does not answer says so, and fails no release."""
         ids = sorted(machines)
         return dict(zip(ids, await asyncio.gather(*(self._worker.ask(one, request) for one in ids)), strict=True))
 
@@ -510,7 +457,7 @@ class Phase:
                     self._reported_at = begun
             if failure or not wait.pending:
                 return failure
-            await self._pause(wake_at, revision)
+            await await_change(self._leader, wake_at, revision)
             # however large the release is, the leader and the containers that start keep most of the processor
             await asyncio.sleep(max(3 * spent, begun + min(len(wait.pending) * UNIT_SECONDS, 1.0) - time.monotonic()))
 
@@ -531,13 +478,6 @@ class Phase:
                 ServiceProgress(change.service, is_done, tuple(sorted(machines.get(change.service, ()))), detail)
             )
         return tuple(progress)
-
-    async def _pause(self, until: float, revision: int = 0) -> None:
-        """Wait for a change in the registry after a revision (0: that of now), or until a time (monotonic)."""
-        with suppress(TimeoutError):  # the caller looks at the clock
-            async with asyncio.timeout(until - time.monotonic()):
-                await self._leader.changed_since(revision or self._leader.revision)
-        await asyncio.sleep(GATHER)
 
     # the application's record
 

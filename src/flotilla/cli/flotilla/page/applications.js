@@ -33,7 +33,8 @@ function fill(element, ...children) {
 const jobsOf = ({ replicas = [] }) => replicas.filter((one) => one.schedule);
 const servedBy = ({ replicas = [] }) => replicas.filter((one) => !one.schedule && one.state !== "completed");
 const hasFailed = ({ last_run: run }) => Boolean(run) && !["running", "succeeded"].includes(run.result);
-const hasFailedRelease = ({ releases: [latest] }) => ["rolled-back", "rolling-back", "failed"].includes(latest.state);
+const hasFailedRelease = ({ releases: [latest] }) => latest.verdict === "failed" || Boolean(latest.needs_attention);
+const stateOf = ({ state, verdict = "open" }) => (state === "deployed" && verdict !== "proved" ? `${state}, verdict ${verdict}` : state);
 const isWrong = (one) => hasFailedRelease(one) || view.problems.some(({ application, is_wrong: is }) => is && application === one.name);
 
 function link({ url }) {
@@ -47,7 +48,7 @@ function running(replicas) {
 
 function release(application) {
   const [latest] = application.releases;
-  return h("span", {}, `${latest.number} `, wrong(latest.state, hasFailedRelease(application)), h("small", { textContent: ago(latest.created ?? 0) }));
+  return h("span", {}, `${latest.number} `, wrong(stateOf(latest), hasFailedRelease(application)), h("small", { textContent: ago(latest.created ?? 0) }));
 }
 
 const copyAge = (application, time) => (time ? ago(time) : application.has_data ? "none" : "");
@@ -132,12 +133,12 @@ function jobRow(job) {
   return [h("b", { textContent: job.name }), job.schedule, last, job.next_run ? minute(job.next_run) : job.state];
 }
 
-function releaseRow(name, { number, state, created, author, commit = "", summary, message, is_current: isCurrent }) {
+function releaseRow(name, { number, state, created, author, commit = "", summary, verdict, evidence, needs_attention: needsAttention, is_current: isCurrent }) {
   const can = session.write && !isCurrent && ["deployed", "monitoring"].includes(state);
   return [
     `${number}${isCurrent ? ", current" : ""}`,
-    wrong(state, Boolean(message)),
-    h("div", {}, summary ?? "", message ? h("p", { textContent: message }) : ""),
+    wrong(stateOf({ state, verdict }), verdict === "failed" || Boolean(needsAttention)),
+    h("div", {}, summary ?? "", evidence && verdict !== "proved" ? h("p", { textContent: evidence }) : ""),
     [minute(created ?? 0), author, commit.slice(0, 8) + commit.slice(40)].filter(Boolean).join(" · "),
     can ? h("button", { className: "action", textContent: `Roll back to ${number}`, onclick: () => rollBack(name, number) }) : "",
   ];
