@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import re
 import socket
 import subprocess
@@ -14,16 +15,21 @@ from pathlib import Path
 
 import pytest
 
-from flotilla.messages.volume_calls import PromoteSnapshot, SendSnapshot
+from flotilla.fleetd.streams.peers import Identity
+from flotilla.messages.errors import CtlError
+from flotilla.messages.volume_calls import DirectPeer, PromoteSnapshot, ReceiveSnapshot, SendSnapshot
 from flotilla.messages.volumes import StoredSnapshot
-from flotilla.node import new_volumes, pool, snapshot_tasks, storage, volume_tasks
+from flotilla.node import direct_link, new_volumes, pool, snapshot_tasks, storage, volume_tasks
 from flotilla.node.storage import Marker, Storage
+from flotilla.runtime.certificate import make_peer_context
 
 PROGRAMS = {
     "btrfs": """case "$2 $3" in
         "subvolume snapshot") [ "$4" = -r ] && shift; cp -a "$4" "$5" ;;
         "subvolume create") mkdir "$4" ;;
         "subvolume delete") rm -r "$4" ;;
+        "send path") cat "$MACHINE/stream" ;;
+        "receive -e") cat >"$MACHINE/arrived" ;;
         "get -ts") echo ro=true ;; esac""",
     "docker": """for name; do :; done; folder=$MACHINE/volumes/$name
         case "$1 $2" in
@@ -87,10 +93,51 @@ def test_the_machine_that_a_volume_has_left_takes_it_back_from_its_last_copy() -
         listener.settimeout(30)
         threads.submit(receive)
         content = StoredSnapshot("shop", "", "1-a")
-        snapshot_tasks.send_snapshot(SendSnapshot(content, {"shop_data": 1}, *listener.getsockname(), "", token="move"))
+        call = SendSnapshot(content, {"shop_data": 1}, *listener.getsockname(), "", token="move")
+        assert snapshot_tasks.send_snapshot(call) == {"shop_data": 1}, "it counts the files"
     volume.remove()
     snapshot_tasks.promote(PromoteSnapshot("shop", "failover", {"shop_data": 3}, snapshot="1-a"))
     assert (Storage("shop_data").folder / "rows").read_text() == "1 2"
+
+
+def test_a_copy_passes_a_failed_tunnel_only_between_the_two_certificates(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def make_context(_folder: Path, other: str, is_server: bool) -> object:
+        return make_peer_context(tmp_path / ("receiver" if is_server else client), other, is_server)
+
+    def receive() -> None:
+        call = ReceiveSnapshot(content, "", port, "password", direct=DirectPeer("", certificates["sender"]))
+        with snapshot_tasks._accept(call)[0] as connection, (tmp_path / "stream").open() as lock:
+            snapshot_tasks._say(connection)
+            snapshot_tasks._stream(connection, lock.fileno(), False, "receive", "-e")
+
+    def send() -> None:
+        direct = DirectPeer("127.0.0.1", certificates["receiver"])
+        call = SendSnapshot(content, {}, "127.0.0.1", port, "", direct=direct)
+        with snapshot_tasks._connect(call) as connection, (tmp_path / "stream").open() as lock:
+            snapshot_tasks._say(connection, password="password")
+            snapshot_tasks._hear(connection)
+            snapshot_tasks._stream(connection, lock.fileno(), False, "send", "path")
+
+    certificates, content = {}, StoredSnapshot("shop", "")
+    for name in ("sender", "receiver", "third"):
+        (tmp_path / name).mkdir()
+        certificates[name] = Identity(tmp_path / name).certificate
+    (tmp_path / "stream").write_bytes(data := os.urandom(3 << 20))
+    monkeypatch.setattr(direct_link, "make_peer_context", make_context)
+    monkeypatch.setattr(snapshot_tasks, "mesh_address", lambda: "")
+    monkeypatch.setattr(pool, "require_room", lambda _folder: None)
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    with ThreadPoolExecutor(1) as threads:
+        receiving, client = threads.submit(receive), "third"
+        with pytest.raises((OSError, CtlError)):
+            send()
+        client = "sender"
+        send()
+        receiving.result(30)
+    assert (tmp_path / "arrived").read_bytes() == data
 
 
 def create_in_pool(*names: str) -> list[Storage]:

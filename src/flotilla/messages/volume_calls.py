@@ -209,8 +209,18 @@ class EnterPool(Call[bool]):
 
 
 @dataclass(frozen=True)
-class SendSnapshot(Call[None]):
+class DirectPeer:
+    """The other machine of a copy while a tunnel has failed: its own address, and its fleetd's certificate."""
+
+    address: str
+    certificate: str
+
+
+@dataclass(frozen=True)
+class SendSnapshot(Call[Mapping[str, int]]):
     """Make a snapshot of an application's volumes, and send what the other machine lacks of it.
+
+    Returns :attr:`~.volumes.StoredSnapshot.files`.
 
     :ivar content: what the cluster knows of it, with its name and application; both machines keep that beside it
     :ivar generations: as for :class:`EnterPool`
@@ -221,6 +231,7 @@ class SendSnapshot(Call[None]):
     name = "send-snapshot"
     seconds = COPY_SECONDS
     blocking_faults = ()
+    empty = _NOTHING
 
     content: StoredSnapshot
     generations: Mapping[str, int]
@@ -229,6 +240,7 @@ class SendSnapshot(Call[None]):
     password: str = field(repr=False)
     keep: tuple[str, ...] = ()
     token: str = ""
+    direct: DirectPeer | None = None
 
     @property
     def final(self) -> bool:
@@ -248,6 +260,7 @@ class ReceiveSnapshot(Call[None]):
     password: str = field(repr=False)
     keep: tuple[str, ...] = ()
     final: bool = False
+    direct: DirectPeer | None = None
 
 
 @dataclass(frozen=True)

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import contextlib
 import hmac
+import itertools
 import json
 import os
 import secrets
@@ -29,7 +30,7 @@ from typing import Any
 from ..messages import volume_calls as calls
 from ..messages.errors import CtlError
 from ..messages.volumes import Marker, Volume, format_aside_label, is_folder, size_text
-from . import pool, volume_tasks
+from . import direct_link, pool, volume_tasks
 from .programs import mesh_address, output, reason, run
 from .storage import Storage, StorageWithoutEngine
 from .supervisor import has_engine_fault
@@ -39,6 +40,8 @@ from .volume_tasks import VANISHED
 PATIENCE = 60
 #: Seconds between two looks at the free space while a snapshot arrives.
 ROOM_SECONDS = 0.2
+#: Files of a volume that are counted with each copy, to tell when it has been emptied.
+MOST_COUNTED = 1000
 _INCOMING = "incoming"
 # The tunnel is the slowest part of a copy, and so of the pause of a move.
 _COMPRESSED = {"send": '"$@" | zstd --quiet --fast=1', "receive": 'zstd --quiet --decompress | "$@"'}
@@ -130,18 +133,19 @@ def _stream(connection: socket.socket, lock: int, is_compressed: bool, *words: s
     connection.settimeout(None)
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, PATIENCE)
-    streams: Any = {"stdout" if words[0] == "send" else "stdin": connection.fileno()}
     script = _COMPRESSED[words[0]] if is_compressed else '"$@"'
     command = ["nice", "bash", "-o", "pipefail", "-c", script, "bash", "btrfs", "--quiet", *words]
-    with subprocess.Popen(
-        command, **streams, stderr=subprocess.PIPE, text=True, pass_fds=(lock,), process_group=0
-    ) as process:
-        try:
-            problem = _await_stream(process, is_bounded=words[0] == "receive")
-        except CtlError:
-            os.killpg(process.pid, signal.SIGKILL)
-            process.communicate()
-            raise
+    with direct_link.open_descriptor(connection, is_sending=words[0] == "send") as descriptor:
+        streams: Any = {"stdout" if words[0] == "send" else "stdin": descriptor}
+        with subprocess.Popen(
+            command, **streams, stderr=subprocess.PIPE, text=True, pass_fds=(lock,), process_group=0
+        ) as process:
+            try:
+                problem = _await_stream(process, is_bounded=words[0] == "receive")
+            except CtlError:
+                os.killpg(process.pid, signal.SIGKILL)
+                process.communicate()
+                raise
     if process.returncode:
         done = subprocess.CompletedProcess(["btrfs"], process.returncode, "", problem)
         raise CtlError(f"btrfs {words[0]} has failed: {reason(done)}")
@@ -179,6 +183,8 @@ def _require_room_there(room: int, size: int) -> None:
 
 
 def _connect(call: calls.SendSnapshot) -> socket.socket:
+    if call.direct:  # the tunnel may come back, and a firewall of the host may close the other way
+        return direct_link.connect((call.direct.address, call.peer), call.port, call.direct.certificate, PATIENCE)
     end = time.monotonic() + PATIENCE
     while True:
         try:
@@ -189,7 +195,13 @@ def _connect(call: calls.SendSnapshot) -> socket.socket:
             time.sleep(0.05)
 
 
-def send_snapshot(call: calls.SendSnapshot) -> None:
+def _count_files(folder: Path) -> int:
+    """Return how many files a folder has at any depth, up to MOST_COUNTED."""
+    files = (name for _path, _folders, names in os.walk(folder) for name in names)
+    return sum(1 for _name in itertools.islice(files, MOST_COUNTED))
+
+
+def send_snapshot(call: calls.SendSnapshot) -> dict[str, int]:
     application = call.content.application
     with _alone(application, create=False) as lock:
         storages, path = _current(application, call.generations), pool.snapshot_path(application, call.content.name)
@@ -217,20 +229,23 @@ def send_snapshot(call: calls.SendSnapshot) -> None:
                     _require_room_there(theirs["room"], min(size or 2**63, sum(one.size() for one in storages)))
             threading.Thread(target=pool.prefetch, args=(changes,), daemon=True).start()
             _stream(connection, lock, theirs.get("zstd", False), "send", *options, str(path))
+        return {name: _count_files(path / folder) for name, folder in folders.items()}
 
 
 def _accept(call: calls.ReceiveSnapshot) -> tuple[socket.socket, dict[str, Any]]:
     """Return the connection of the one machine that knows the password, with what it has said."""
-    if not (address := mesh_address()):
+    if not (call.direct or (address := mesh_address())):
         raise CtlError("is not in the cluster's network: run site.yml")
-    with socket.create_server((address, call.port)) as listener:
+    with direct_link.listen(call.port) if call.direct else socket.create_server((address, call.port)) as listener:
         listener.settimeout(PATIENCE)
         while True:
-            connection, (peer, _port) = listener.accept()
+            connection, (peer, *_rest) = listener.accept()
             connection.settimeout(5)
             # it may be that of an earlier call
             with contextlib.suppress(CtlError, OSError, ValueError, TypeError):
-                said = _hear(connection) if peer == call.peer else {}
+                if call.direct:
+                    connection = direct_link.secure(connection, call.direct.certificate)
+                said = _hear(connection) if call.direct or peer == call.peer else {}
                 if hmac.compare_digest(said.pop("password", ""), call.password):
                     return connection, said
             connection.close()

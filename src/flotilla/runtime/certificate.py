@@ -5,12 +5,17 @@
 
 from __future__ import annotations
 
+import base64
 import datetime
 import ssl
 import subprocess
 from pathlib import Path
 
 from ..common.limits import Certificate
+
+#: The files of a machine's key and certificate for connections to other machines, in fleetd's state folder.
+PEER_KEY, PEER_CERTIFICATE = "streams.key", "streams.crt"
+_NO_CHECK_TIME = 0x200000  # OpenSSL's X509_V_FLAG_NO_CHECK_TIME: clocks need not agree
 
 
 def read_certificate(path: Path) -> Certificate:
@@ -31,6 +36,23 @@ def read_certificate(path: Path) -> Certificate:
     except (OSError, ValueError, subprocess.TimeoutExpired) as exc:
         return Certificate(str(path), problem=str(exc))
     return Certificate(str(path), "CA:TRUE" in done.stdout, until, since=since)
+
+
+def make_peer_context(folder: Path, other: str, is_server: bool) -> ssl.SSLContext:
+    """Return a context that shows the certificate in a folder, and trusts one other. Raises OSError.
+
+    :param other: DER in base64
+    """
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if is_server else ssl.PROTOCOL_TLS_CLIENT)
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    context.check_hostname, context.verify_mode = False, ssl.CERT_REQUIRED
+    context.verify_flags |= _NO_CHECK_TIME
+    context.load_cert_chain(folder / PEER_CERTIFICATE, folder / PEER_KEY)
+    try:
+        context.load_verify_locations(cadata=base64.b64decode(other))
+    except ValueError:
+        raise OSError("its fleetd has no certificate for streams: run site.yml") from None
+    return context
 
 
 def build_self_signing_command(key: Path, certificate: Path) -> list[str]:
