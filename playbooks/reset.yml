@@ -125,10 +125,3 @@
       ansible.builtin.group:
         name: fleet
         state: absent
-
-    # Every run of host_service makes it anew.
-    - name: Remove the bytecode cache
-      ansible.builtin.file:
-        path: /run/flotilla/bytecode
-        state: absent
-      changed_when: false

@@ -14,7 +14,6 @@ import typing as t
 from ansible.errors import AnsibleError
 from ansible.plugins.action import ActionBase
 
-from ..plugin_utils import _cache
 from ..plugin_utils._output import hidden
 from ..plugin_utils._plan import cluster, controller, etcd, fleetctl, preflight, tags
 from ..plugin_utils._plan.etcd_programs import describe_unobtainable
@@ -165,7 +164,7 @@ class ActionModule(ActionBase):
         )
         inspected = (hosts.hosts[name] for name in (variables["inventory_hostname"], *hosts.playing))
         store = next((controller.store_of(one.values, variables, self._loader) for one in inspected if one.facts), None)
-        disk = controller.Disk(variables.get("playbook_dir", "."), not check_mode, _cache.templates(), store)
+        disk = controller.Disk(variables.get("playbook_dir", "."), not check_mode, store)
         current = "" if asked["by_group"] else variables["inventory_hostname"]
         options = etcd.Options(asked["upgrade"], asked["only"] or None, asked["first_boot"], not asked["refuse"])
         left_out: list[str] = []
@@ -193,6 +192,7 @@ class ActionModule(ActionBase):
             return {"failed": True, "msg": preflight.refusal(problems, begun="__flotilla_plan" in variables)}
         # among the files of services are passwords
         return hidden(
+            self._task,
             {
                 "changed": False,
                 "warnings": plan.warnings if asked["refuse"] else [],
@@ -205,5 +205,5 @@ class ActionModule(ActionBase):
                 "left_out": left_out,
                 "begun": "__flotilla_plan" in variables,
                 "links": {name: list(map(dataclasses.asdict, host.probe.links)) for name, host in plan.hosts.items()},
-            }
+            },
         )

@@ -117,4 +117,4 @@ class ActionModule(ActionBase):
         if about in _variables.BESIDE:
             result["warnings"] = [*result.get("warnings", ()), *_variables.misspelt(variables, [about])]
         # among the files of services are secrets
-        return hidden(result)
+        return hidden(self._task, result)

@@ -11,8 +11,8 @@ import time
 import typing as t
 
 from ansible.module_utils.parsing.convert_bool import boolean
+from ansible.plugins.action import ActionBase
 
-from ..plugin_utils._cache import CachedAction
 from ..plugin_utils._output import hidden
 from ..plugin_utils._plan import look, secrets
 from ..plugin_utils._plan.controller import store_of
@@ -26,11 +26,10 @@ for _role in ROLES:
     defaults(_role)
 
 
-class ActionModule(CachedAction):
+class ActionModule(ActionBase):
     """With its option ``settings`` it is the first step of a play that brings up a cluster."""
 
     _supports_check_mode = True
-    changes_hosts = False
 
     def _credentials(self, values: t.Mapping[str, t.Any], variables: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
         """The module's option ``credentials``. A member of etcd tries the controller's password for root."""
@@ -48,7 +47,7 @@ class ActionModule(CachedAction):
         action: t.Any = self  # ansible-core's plugins have no annotations
         arguments = dict(self._task.args)
         if results := arguments.pop("installed", None):
-            return hidden(look.with_installed((task_vars or {})["__flotilla_look"], results))
+            return hidden(self._task, look.with_installed((task_vars or {})["__flotilla_look"], results))
         assumed, role = arguments.pop("assumed", None), arguments.pop("role", "")
         if not boolean(arguments.pop("settings", False)):
             return {**super().run(tmp, task_vars), **action._execute_module(module_args=arguments, task_vars=task_vars)}
@@ -80,6 +79,7 @@ class ActionModule(CachedAction):
             result = {"changed": False, "host": {**look.NEW, **bundled, **assumed}}
         # among the values are passwords
         return hidden(
+            self._task,
             {
                 **result,
                 "warnings": [*result.get("warnings", ()), *misspelt(task_vars or {})],
@@ -87,5 +87,5 @@ class ActionModule(CachedAction):
                 "settings": values,
                 "errors": errors,
                 "role": role,
-            }
+            },
         )

@@ -6,9 +6,8 @@
 
 from __future__ import annotations
 
-from ..plugin_utils._cache import CachedAction
 from ..plugin_utils._output import ProgressAction
 
 
-class ActionModule(CachedAction, ProgressAction):
-    """Runs the module, from the caches, and reports progress while it waits."""
+class ActionModule(ProgressAction):
+    """Runs the module, and reports progress while it waits."""

@@ -9,8 +9,7 @@ from __future__ import annotations
 import typing as t
 
 from ansible.errors import AnsibleActionFail
-
-from ..plugin_utils._cache import CachedAction
+from ansible.plugins.action import ActionBase
 
 
 def described(
@@ -29,7 +28,7 @@ def described(
     return [{**request, "certificate": wanted[request["name"]]} for request in requests]
 
 
-class ActionModule(CachedAction):
+class ActionModule(ActionBase):
     """Runs the module and completes its answer."""
 
     _supports_check_mode = True

@@ -14,15 +14,17 @@ import typing as t
 from ansible.plugins.action import normal
 from ansible.utils.display import Display
 
-from ._private import NO_LOG
-
 #: Seconds between two lines about a task that is still running.
 PROGRESS_INTERVAL = 20.0
 
 
-def hidden(result: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
-    """A result that Ansible registers and does not print. Its ``warnings`` are shown all the same."""
-    return {**result, NO_LOG: True}
+def hidden(task: t.Any, result: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
+    """Return a task's result, which Ansible then registers and does not print. Its ``warnings`` are shown all the same.
+
+    ``no_log`` in the playbook would hide the task's failures, too.
+    """
+    task.no_log = True
+    return dict(result)
 
 
 @contextlib.contextmanager

@@ -19,8 +19,8 @@ import secrets
 import typing as t
 
 from ..module_utils._host import files
-from . import _gitignore, _private
-from ._private import Password
+from . import _gitignore, _vault
+from ._vault import Password
 
 VAULT_HEADER = b"$ANSIBLE_VAULT;"
 PLAIN_KEY, ENCRYPTED_KEY = b"-----BEGIN PRIVATE KEY-----", b"-----BEGIN ENCRYPTED PRIVATE KEY-----"
@@ -127,7 +127,7 @@ class Store:
         return {self.path(name): (text and f"{text.rstrip()}\n").encode() for name, text in texts.items()}
 
     def _vault_passwords(self) -> list[Password]:
-        return _private.vault_passwords(self.loader) if self.loader else []
+        return _vault.list_passwords(self.loader) if self.loader else []
 
     def _passwords(self) -> t.Iterator[Password]:
         if self.passphrase:
@@ -136,7 +136,7 @@ class Store:
 
     def _decrypt(self, path: str, content: bytes) -> tuple[bytes, Password]:
         for password in self._passwords():
-            if (plain := _private.decrypt(content, password)) is not None:
+            if (plain := _vault.decrypt(content, password)) is not None:
                 return plain, password
         if content.split()[0].endswith(f";{PASSPHRASE_ID}".encode()):
             seen = "another one" if self.passphrase else "none"
@@ -183,7 +183,7 @@ class Store:
 
     def _chosen_vault_password(self) -> Password | None:
         passwords = self._vault_passwords()
-        label = _private.encrypt_identity() if passwords else ""
+        label = _vault.read_encrypt_identity() if passwords else ""
         chosen = [one for one in passwords if one.label == label or not label]
         if passwords and len({one.secret for one in chosen}) != 1:
             labels = ", ".join(one.label for one in passwords)
@@ -199,7 +199,7 @@ class Store:
             content = _with_passphrase(content, self.passphrase.encode())
         if password is None or (password.label == PASSPHRASE_ID and content.startswith(ENCRYPTED_KEY)):
             return content
-        return _private.encrypt(content, password)
+        return _vault.encrypt(content, password)
 
     # --- writing ---
 

@@ -30,7 +30,7 @@ REGISTRY = {"name": "registry.example", "username": "site", "password": f"{CANAR
 TRACES = r"""{
 journalctl --quiet --no-pager --output=cat _COMM=python3 _COMM=fleetd _COMM=etcd _COMM=dockerd _COMM=sshd
 journalctl --quiet --no-pager --output=cat _TRANSPORT=syslog
-find /tmp /var/tmp /var/log /root/.ansible /run/systemd/system /run/flotilla/bytecode \
+find /tmp /var/tmp /var/log /root/.ansible /run/systemd/system \
     -type f ! -path '*/journal/*' -exec cat {} +
 cat /proc/[0-9]*/cmdline
 } 2>/dev/null | tr -cd '[:print:]\n'"""
@@ -38,7 +38,6 @@ cat /proc/[0-9]*/cmdline
 # Ansible's defaults, which our ansible.cfg changes
 DEFAULT_OUTPUT = {"ANSIBLE_DISPLAY_SKIPPED_HOSTS": "true", "ANSIBLE_CALLBACK_RESULT_FORMAT": "json"}
 
-PACKS = "Including module_utils file"
 """What Ansible says with -vvvvv when it packs a module."""
 
 USER = pwd.getpwnam("nobody")
@@ -184,40 +183,6 @@ def test_a_backup_is_verified_and_restored(run: Run, monkeypatch: pytest.MonkeyP
     a_backup_is_verified_on_a_controller_without_requests(run, monkeypatch)
     monkeypatch.undo()
     a_restore_ends_when_fleet_is_back(run)
-
-
-def write_look(folder: Path) -> Path:
-    """Write a playbook that runs one module."""
-    folder.mkdir(exist_ok=True)
-    look = [{"hosts": "all", "gather_facts": False, "tasks": [{"flotilla.cluster.host_info": {}}]}]
-    (folder / "look.yml").write_text(yaml.safe_dump(look))
-    return folder / "look.yml"
-
-
-def test_modules_are_packed_and_compiled_once_until_a_source_changes(run: Run) -> None:
-    def compiled() -> set[str]:
-        # ls pads the inode numbers to the widest
-        return {line.strip() for line in run.lab.on("rel-01", "ls -i /run/flotilla/bytecode").splitlines()}
-
-    assert PACKS not in run.second_run
-    look = write_look(run.folder)
-    run.play(look)  # another test may have changed a source
-    before = compiled()
-    with (run.installed / "plugins/module_utils/_host/facts.py").open("a") as source:
-        source.write("# of a later release\n")
-    assert PACKS in run.play(look, "-vv")
-    assert len(compiled() ^ before) == 1
-
-
-def test_module_utils_of_one_playbook_stay_out_of_others(run: Run) -> None:
-    own, other = write_look(run.folder / "own"), write_look(run.folder)
-    (run.folder / "own/module_utils").mkdir()
-    (run.folder / "own/module_utils/errors.py").write_text("raise SystemExit('overridden')")
-    with (run.installed / "plugins/modules/host_info.py").open("a") as source:
-        source.write("# so that it is packed again\n")
-    for _round in ("nothing is kept yet", "the module is kept"):
-        assert "overridden" in run.play(own, fails=True)
-        run.play(other)
 
 
 def test_no_secret_is_told_and_nothing_else_is_hidden(run: Run) -> None:

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 
 
-"""Only plugins/plugin_utils/_private.py may use more of ansible-core than its API for plugins."""
+"""The collection uses ansible-core's API for plugins, and beyond it only reads the vault passwords of a run."""
 
 import ast
 import re
@@ -13,7 +13,6 @@ from pathlib import Path
 import pytest
 
 PLUGINS = Path(__file__).resolve().parents[2] / "plugins"
-EXCEPTION = PLUGINS / "plugin_utils/_private.py"
 PUBLIC_MODULES = re.compile(
     r"ansible\.(errors|module_utils|release|template|utils\.(display|unsafe_proxy|vars)"
     r"|plugins\.(action|callback|connection|filter|inventory|lookup))(\.[A-Za-z]\w*)*"
@@ -50,10 +49,9 @@ def private_uses(source: str) -> Iterator[str]:
                 yield node.attr
 
 
-def test_private_api_is_in_one_file() -> None:
+def test_only_the_vault_passwords_come_from_the_private_api() -> None:
     found = {path: uses for path in PLUGINS.rglob("*.py") if (uses := sorted(set(private_uses(path.read_text()))))}
-    assert found.pop(EXCEPTION)
-    assert found == {}
+    assert found == {PLUGINS / "plugin_utils/_vault.py": ["_vault"]}
 
 
 @pytest.mark.parametrize(

@@ -89,13 +89,10 @@ class Disk:
 
     :arg folder: where relative paths of the user begin
     :arg keep: whether files are written; check mode writes none
-    :arg compiled: templates that earlier plays have compiled
     :arg store: reads and writes the files, which may be encrypted
     """
 
-    def __init__(
-        self, folder: str, keep: bool, compiled: jinja2.BytecodeCache | None = None, store: Store | None = None
-    ) -> None:
+    def __init__(self, folder: str, keep: bool, store: Store | None = None) -> None:
         self.now = time.time()
         self._folder = folder
         self._keep = keep
@@ -106,7 +103,6 @@ class Disk:
         # as Ansible renders files
         self._templates = jinja2.Environment(
             loader=jinja2.FileSystemLoader(FOLDER),
-            bytecode_cache=compiled,
             trim_blocks=True,
             keep_trailing_newline=True,
             undefined=jinja2.StrictUndefined,

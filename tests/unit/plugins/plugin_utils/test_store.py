@@ -14,7 +14,7 @@ import types
 import pytest
 from ansible.parsing.dataloader import DataLoader
 from ansible.parsing.vault import VaultLib, VaultSecret
-from ansible_collections.flotilla.cluster.plugins.plugin_utils import _private
+from ansible_collections.flotilla.cluster.plugins.plugin_utils import _vault
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import untracked
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._store import Store
@@ -104,7 +104,8 @@ def test_of_several_vault_passwords_the_user_chooses(tmp_path, monkeypatch):
     store = Store(str(tmp_path), loader=loader_with("test", "production"))
     path = store.path("etcd-users/root")
     assert "ANSIBLE_VAULT_ENCRYPT_IDENTITY" in store.refusal(path)
-    monkeypatch.setattr("ansible.constants.DEFAULT_VAULT_ENCRYPT_IDENTITY", "production")
+    monkeypatch.setenv("ANSIBLE_VAULT_ENCRYPT_IDENTITY", "production")
+    monkeypatch.setattr("ansible.constants.DEFAULT_VAULT_ENCRYPT_IDENTITY", "production")  # which 2.19 looks up
     store.write(path, b"text")
     assert (tmp_path / "etcd-users/root").read_text().split()[0].endswith(";production")
 
@@ -136,10 +137,20 @@ def test_variables_take_the_place_of_files_wherever_passwords_are_kept(tmp_path)
     assert store.read(str(tmp_path / "users/root")) == b"given\n"
 
 
-def test_an_ansible_core_that_has_changed_gives_a_sentence_and_no_plain_secret(tmp_path, monkeypatch):
+def test_an_ansible_core_that_has_changed_gives_a_sentence_and_no_plain_secret(tmp_path):
     store = Store(str(tmp_path), loader=types.SimpleNamespace())
     assert "this version of ansible-core has changed" in store.refusal(store.path("etcd-users/root"))
-    monkeypatch.delattr("ansible.parsing.vault.VaultLib")
-    for function in (_private.encrypt, _private.decrypt):
-        with pytest.raises(ValueError, match="update the collection"):
-            function(b"text", _private.Password("team", b"any"))
+
+
+@pytest.mark.parametrize("content", [b"", b"123", b"{{ 1 + 1 }}\n", b"[1]\r\n\n", b"\xff\x00\xc3"])
+def test_any_bytes_pass_between_the_filters_and_ansible_vault(content):
+    password = _vault.Password("team", b"{{ pass }} \xff")
+    theirs = VaultLib([("team", VaultSecret(password.secret))])
+    assert theirs.decrypt(_vault.encrypt(content, password)) == content
+    assert _vault.decrypt(theirs.encrypt(content), password) == content
+
+
+@pytest.mark.parametrize("damage", [b"zz", b"\xff"])
+def test_a_damaged_file_is_not_taken_for_its_plain_text(damage):
+    password = _vault.Password("team", b"any")
+    assert _vault.decrypt(_vault.encrypt(b"text", password) + damage, password) is None

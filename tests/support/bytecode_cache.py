@@ -5,7 +5,7 @@
 """Keeps the bytecode of Ansible's modules on a host until it boots again.
 
 Ansible sends a module as a zip of sources, and Python compiles each of them twice in every call. That is half of a
-call. `plugin_utils/_cache` runs this file before Ansible's wrapper, so it imports nothing of the collection.
+call. warm_ansible.py runs this file before Ansible's wrapper, on the hosts' Python.
 """
 
 from __future__ import annotations
@@ -21,7 +21,10 @@ import sys
 import types
 import zipimport
 
-FOLDER = "/run/flotilla/bytecode"
+#: Not the collection's own folder, which must be missing on a host that was only looked at.
+FOLDER = "/run/test-bytecode"
+#: What the name of Ansible's zip contains.
+PAYLOAD = "_payload.zip"
 
 
 def is_private(folder: str) -> bool:
@@ -55,7 +58,6 @@ class Importer(zipimport.zipimporter):
     """Imports from a zip of sources, and compiles each at most once."""
 
     folder = ""
-    payload = ""
 
     def _inside(self, fullname: str) -> str:
         return self.prefix + fullname.rpartition(".")[2] + ("/__init__.py" if self.is_package(fullname) else ".py")
@@ -69,26 +71,16 @@ class Importer(zipimport.zipimporter):
 
 def importer(path: str) -> Importer:
     """The hook for ``sys.path_hooks``. Raises ImportError for what is not Ansible's zip."""
-    if Importer.payload not in path:
+    if PAYLOAD not in path:
         raise ImportError(path)
     return Importer(path)
 
 
-def install(make: bool, payload: str, folder: str = FOLDER) -> None:
-    """Have this process use the folder.
-
-    :arg make: whether it is made when it is missing; a call that only looks leaves nothing on a new host
-    :arg payload: what the name of Ansible's zip contains
-    """
-    if make:
-        with contextlib.suppress(OSError):
-            mask = os.umask(0o022)
-            try:
-                os.makedirs(folder, mode=0o700)
-            finally:
-                os.umask(mask)
-    Importer.folder = folder if is_private(folder) else ""
-    Importer.payload = payload
+def install() -> None:
+    """Have this process use the folder."""
+    with contextlib.suppress(OSError):  # it is there, or this user is not root
+        os.mkdir(FOLDER, mode=0o700)
+    Importer.folder = FOLDER if is_private(FOLDER) else ""
     sys.path_hooks.insert(0, importer)
     # Collecting garbage at the end takes a tenth of a call.
     atexit.register(gc.freeze)

@@ -1,0 +1,66 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+
+"""Encrypts and decrypts in the format of ansible-vault, with Ansible's filters ``vault`` and ``unvault``."""
+
+from __future__ import annotations
+
+import dataclasses
+import typing as t
+
+from ansible.errors import AnsibleError
+from ansible.template import Templar, trust_as_template
+
+
+@dataclasses.dataclass(frozen=True)
+class Password:
+    """A password in the format of ansible-vault, and its vault id."""
+
+    label: str
+    secret: bytes = dataclasses.field(repr=False)
+
+
+def list_passwords(loader: t.Any) -> list[Password]:
+    """Return the vault passwords that the run was given, from the DataLoader of a plugin. Raises ValueError.
+
+    This is the collection's only use of ansible-core's private API. The public one decrypts with these passwords, but
+    encrypts only with one that the caller has, and ``ansible-vault`` would not know what ``--ask-vault-pass`` has read.
+    """
+    try:
+        return [Password(str(label), bytes(secret.bytes)) for label, secret in loader._vault.secrets or ()]
+    except (AttributeError, TypeError) as error:
+        raise ValueError(
+            f"this version of ansible-core has changed how plugins use ansible-vault ({error}): update the collection"
+            " flotilla.cluster, or use a version of ansible-core that its docs/support.md names"
+        ) from None
+
+
+def _evaluate(expression: str, **variables: str) -> t.Any:
+    return Templar(variables=variables).evaluate_expression(trust_as_template(expression))
+
+
+def read_encrypt_identity() -> str:
+    """Return the vault id that the user has chosen for encrypting; "" for none."""
+    return str(_evaluate("lookup('config', 'DEFAULT_VAULT_ENCRYPT_IDENTITY')") or "")
+
+
+def _apply_filter(name: str, content: bytes, password: Password) -> bytes:
+    text, secret = (data.decode(errors="surrogateescape") for data in (content, password.secret))
+    expression = f"text | ansible.builtin.{name}(secret, vault_id=label)"
+    return str(_evaluate(expression, text=text, secret=secret, label=password.label)).encode(errors="surrogateescape")
+
+
+def encrypt(content: bytes, password: Password) -> bytes:
+    """Return the content as ansible-vault writes it."""
+    return _apply_filter("vault", content, password)
+
+
+def decrypt(content: bytes, password: Password) -> bytes | None:
+    """Return the plain text of what ansible-vault has encrypted; None if it is damaged or has another password."""
+    try:
+        plain = _apply_filter("unvault", content, password)
+    except AnsibleError:
+        return None
+    return None if plain == content else plain  # the filter hands back what it does not take for encrypted
