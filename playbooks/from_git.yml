@@ -14,11 +14,6 @@
   gather_facts: false
   strategy: linear
   tasks:
-    - name: Check for renamed variables
-      ansible.builtin.include_role:
-        name: flotilla.cluster.service
-        tasks_from: renamed
-
     - name: Inspect the machines
       flotilla.cluster.host_info:
         settings: true

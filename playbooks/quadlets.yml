@@ -15,11 +15,6 @@
   strategy: linear
   become: true
   tasks:
-    - name: Check for renamed variables
-      ansible.builtin.include_role:
-        name: flotilla.cluster.service
-        tasks_from: renamed
-
     - name: Validate and plan the Quadlets
       flotilla.cluster.decision:
         about: quadlets

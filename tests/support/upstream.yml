@@ -45,6 +45,21 @@
           [Install]
           WantedBy=multi-user.target
 
+    # When site.yml replaces it, it may wait for an etcd that no longer serves it. A drop-in outlasts its unit file.
+    - name: Make the folder of its drop-in
+      ansible.builtin.file:
+        path: /etc/systemd/system/fleet.service.d
+        state: directory
+        mode: "0755"
+
+    - name: Have it killed when it is stopped
+      ansible.builtin.copy:
+        dest: /etc/systemd/system/fleet.service.d/upstream.conf
+        mode: "0644"
+        content: |
+          [Service]
+          ExecStop=/bin/sh -c 'grep -qs "^/opt/flotilla/fleet/" "/proc/${MAINPID}/cmdline" && kill -KILL "${MAINPID}" || :'
+
     - name: Start it
       ansible.builtin.systemd_service:
         name: fleet.service

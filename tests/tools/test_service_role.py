@@ -225,12 +225,6 @@ def test_a_misspelt_variable_removes_nothing(fleet: Fleet) -> None:
     assert (code, fleet.units()) == (2, before)
 
 
-def test_the_former_name_of_the_variable_is_refused(fleet: Fleet) -> None:
-    code, output = fleet.deploy({"name": "web"}, service_group="staging")
-    assert (code, fleet.units()) == (2, {})
-    assert "rename it to service_application" in output
-
-
 def test_a_deployment_has_a_name_of_its_own(fleet: Fleet) -> None:
     """What another playbook has deployed would be removed by one that shares its name and not its lists."""
     code, output = fleet.deploy({"name": "web"}, service_application=None)

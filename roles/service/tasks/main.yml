@@ -1,7 +1,4 @@
 ---
-- name: Check for renamed variables
-  ansible.builtin.import_tasks: renamed.yml
-
 - name: Deploy
   ansible.builtin.import_tasks: deploy.yml
 
