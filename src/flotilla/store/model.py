@@ -173,8 +173,8 @@ class Target:
     A reason beside a machine says what the unit waits for there. ``done`` is the revision of the unit that has run to
     completion (Type=oneshot), which is not run again; 0: none. ``leaves`` is the machine that was told to let go a unit
     that must not run twice (OnPartition=stop), until it has stopped it; ``data`` is where a unit that sticks keeps its
-    data, for when it comes again. The record outlives the unit for both. ``exited`` tells with which hash and how a
-    replica has ended, and is not started again: see ``leader/exits.py``.
+    data, for when it comes again. The record outlives the unit for both. ``exited`` is the hash with which a replica
+    has exited with 0, and ``failed_with`` that with which it has failed for good. Neither is started again.
     """
 
     machine: str = ""
@@ -186,6 +186,7 @@ class Target:
     """Why it is not on the machine any more that it was on before, or ""; decides nothing."""
     failed: Failed = NOT_FAILED
     exited: str = ""
+    failed_with: str = ""
 
     @property
     def last_machine(self) -> str:
@@ -208,7 +209,9 @@ class Assignment:
     done: bool = False
     """It has run to completion, or is a replica that has ended: the machine keeps the file and does not start it."""
     revision: int = 0
-    """That of the unit: with another one, a Type=oneshot unit is run again. 0 for a replica that has failed."""
+    """That of the unit: with another one, a Type=oneshot unit is run again."""
+    failed: bool = False
+    """It is ``done`` as a replica that has failed, and not as one that has exited with 0."""
 
     @cached_property
     def hash(self) -> str:
@@ -389,6 +392,7 @@ def encode_assignment(assignment: Assignment, epoch: int = 0) -> str:
     return _dump(
         {"desired": assignment.desired, "options": options, "revision": assignment.revision},
         done=assignment.done,
+        failed=assignment.failed,
         epoch=epoch,
     )
 
@@ -397,7 +401,9 @@ def decode_assignment(key: str, name: str, text: bytes | str) -> Assignment:
     record = _load(key, text)
     desired = _job(key, record, "desired", (LOADED, LAUNCHED))
     revision = int(_number(key, record, "revision"))
-    return Assignment(name, _options(key, record), desired, record.get("done") is True, revision)
+    done = record.get("done") is True
+    failed = done and (record.get("failed") is True or not revision)  # earlier records tell it by revision 0
+    return Assignment(name, _options(key, record), desired, done, revision, failed)
 
 
 def encode_target(target: Target, epoch: int = 0) -> str:
@@ -409,6 +415,7 @@ def encode_target(target: Target, epoch: int = 0) -> str:
         exited=target.exited,
         failed_on=target.failed.machines,
         failed_revision=target.failed.revision,
+        failed_with=target.failed_with,
         leaves=target.leaves,
         moved=target.moved,
     )
@@ -417,7 +424,10 @@ def encode_target(target: Target, epoch: int = 0) -> str:
 def decode_target(key: str, text: bytes | str) -> Target:
     record = _load(key, text)
     done = int(_number(key, record, "done"))
-    texts = {name: _text(key, record, name) for name in ("machine", "reason", "leaves", "data", "moved", "exited")}
+    names = ("machine", "reason", "leaves", "data", "moved", "exited", "failed_with")
+    texts = {name: _text(key, record, name) for name in names}
+    if texts["exited"].startswith("failed "):  # earlier records have both ends in one field
+        texts |= {"exited": "", "failed_with": texts["exited"].removeprefix("failed ")}
     failed = Failed(_list(key, record, "failed_on"), int(_number(key, record, "failed_revision")))
     return Target(**texts, done=done, failed=failed)
 

@@ -21,7 +21,6 @@ from ...messages.releases import ORDER_SLICE
 from ...runtime.state_files import StateFiles
 from ...store.model import LAUNCHED, LOADED, Assignment, JobState, Unit, digest_of
 from ..host.systemd import ActiveState
-from ..leader.exits import read_end
 
 log = logging.getLogger(__name__)
 
@@ -134,7 +133,7 @@ class Local:
 
     def with_end_of(self, want: Assignment) -> Local:
         """Return it with what an assignment says of the unit's end."""
-        return replace(self, done=want.done, failed=read_end(want) == "failed")
+        return replace(self, done=want.done, failed=want.failed)
 
     def is_copy_of(self, want: Assignment | None) -> bool:
         return want is not None and want.digest == self.digest

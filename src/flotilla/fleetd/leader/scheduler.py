@@ -17,7 +17,7 @@ from ...common.unit.claim import collision
 from ...common.unit.file import Requirements, requirements
 from ...common.unit.glob import glob_match
 from ...store.model import INACTIVE, Assignment, Target, Unit
-from .exits import End, find_end, format_end, is_replica, with_end
+from .exits import End, find_end, is_replica, record_end
 from .host import group_of, images_of
 from .placement import Placement
 from .readiness import coming_up, is_up
@@ -106,7 +106,7 @@ class Planner(Placement):
             done = self._is_done_on(machine_id, unit) if unit.is_global else unit.name in self.done
             copy = Assignment(unit.name, unit.options, unit.desired, done, unit.revision)
             if end := (find_end(self.given, unit, [machine_id]) if unit.is_global else self._find_end(unit)):
-                copy = with_end(copy, end)
+                copy = replace(copy, done=True, failed=end == "failed")
             if old == copy or (unit.name in self.given.waiting and machine_id not in self.hosts):
                 # What a lost machine was told last says whether it stops the unit by itself.
                 continue
@@ -221,7 +221,7 @@ class Planner(Placement):
         else:
             new = Target("", reason, done, self._leaves(name))
         new = replace(new, failed=failed) if (failed := self.failed_on(unit)).machines else new
-        new = replace(new, exited=format_end(unit, end)) if (end := self._find_end(unit)) else new
+        new = record_end(new, unit, end) if (end := self._find_end(unit)) else new
         if name in self.incomplete:  # its machine keeps the content that it has
             new = replace(new, data=data)
         elif unit.needs.sticky or unit.needs.returns or unit.needs.data:

@@ -106,9 +106,7 @@ def list_exited(records: ClusterRecords, units: Iterable[Unit]) -> set[str]:
     for state in records.states.values():
         states.setdefault(state.name, []).append(state)
     return {
-        one.name
-        for one in units
-        if has_exited(one, states.get(one.name, ()), records.targets.get(one.name, Target()).exited)
+        one.name for one in units if has_exited(one, states.get(one.name, ()), records.targets.get(one.name, Target()))
     }
 
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A move in etcd: what protocol 2 has stored goes on, and a fleetd of protocol 2 understands what is stored now."""
+"""Records in etcd: what protocol 2 has stored goes on, and a fleetd of protocol 2 understands a move of today."""
 
 import json
 from dataclasses import replace
@@ -9,7 +9,16 @@ from dataclasses import replace
 import pytest
 
 from flotilla.messages.volumes import MoveKind, MovePhase, MoveState, Volume
-from flotilla.store.model import decode_volume, encode_record
+from flotilla.store.model import (
+    Assignment,
+    Target,
+    decode_assignment,
+    decode_target,
+    decode_volume,
+    encode_assignment,
+    encode_record,
+    encode_target,
+)
 
 PREPARING, STOPPED = MovePhase
 VOLUME = Volume("data", "a", "shop", used=True)
@@ -52,3 +61,13 @@ def test_a_move_goes_on_alike_after_protocol_2_has_dropped_its_kind(kind):
     del record["move_kind"]
     with_last_copy = kind in (MoveKind.SWITCHOVER, MoveKind.SHUTDOWN, MoveKind.FAULT)
     assert read(json.dumps(record)).move == replace(volume.move, kind=MoveKind.REQUESTED if with_last_copy else kind)
+
+
+def test_the_end_of_a_failed_replica_is_read_in_its_earlier_form():
+    target = decode_target("target/web", '{"done":0,"exited":"failed 1a2b","machine":"a","reason":""}')
+    assert target == Target("a", failed_with="1a2b") == decode_target("target/web", encode_target(target))
+    assert decode_target("target/web", '{"exited":"1a2b","machine":"a"}') == Target("a", exited="1a2b")
+    old = '{"desired":"launched","done":true,"options":[],"revision":%d}'
+    assert [decode_assignment("assign/a/web", "web", old % revision).failed for revision in (0, 7)] == [True, False]
+    failed = Assignment("web", (), "launched", done=True, revision=7, failed=True)
+    assert decode_assignment("assign/a/web", "web", encode_assignment(failed)) == failed
