@@ -144,7 +144,8 @@ def test_a_unit_runs_during_the_first_copy_and_not_during_the_last(shop: Shop) -
     with moving(shop, ("b", "receive", False)):
         assert runs_on(shop) == "a"
         shop.write(2, DB)
-        assert "is moving to another machine" in shop.refused("up")
+        assert "shop_data is moving to" in shop.refused("up")
+        assert "shop_data is moving to" in shop.refused("scale", "web=3")
         shop.cluster.held = {("b", "receive", True)}
         wait("the last copy", SECONDS, lambda: ("b", "receive", True) in shop.cluster.tasks, pause=0.02)
         assert runs_on(shop) == ""

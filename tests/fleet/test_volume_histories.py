@@ -384,7 +384,7 @@ class Histories(RuleBasedStateMachine):
         own = (users := Users(image := self.image())).protection(volume)
         with contextlib.suppress(RefusedError):
             if own and may_fail_over(own, users, image):
-                self.begin(users.plan_move(own.volumes[0], "", from_standby=True), MoveKind.FAULT_FAILOVER)
+                self.begin(users.plan_move(own.volumes[0], "", MoveKind.FAILOVER), MoveKind.FAULT_FAILOVER)
                 return True
         return False
 

@@ -287,14 +287,6 @@ class Protection:
         """Return ``repository`` if it has to exist, as it has a backup of one of these volumes; else ""."""
         return self.repository if self.backup and any(map(self.backup.has, volumes)) else ""
 
-    @property
-    def lock(self) -> str:
-        """Why no release and no move may begin now, or ""."""
-        if self.operation and (self.operation.stopped or self.operation.stage):
-            what = {BACKUP: "a backup", MIGRATE: "its migrations"}.get(self.operation.kind, "a restore")
-            return f"{self.application or 'it'} is stopped for {what}: try again when that has ended"
-        return ""
-
 
 def without_credentials(text: str) -> str:
     """Return a text without the users and passwords in its URLs."""

@@ -165,9 +165,7 @@ class VolumePlanner:
         wanted = allowed_values(text for text in service.constraints.metadata if not text.startswith(BUILT))
         lacking = [key for key, values in wanted.items() if machine and machine.metadata.get(key) not in values]
         is_there = unit in self._stored and self._stored[unit].last_machine == home.machine
-        if moving := [one.name for one in home.volumes if one.move]:
-            self._plan.errors.append(f"{moving[0]} is moving to another machine: deploy when it has arrived")
-        elif machine is None and not is_there:
+        if machine is None and not is_there:
             hint = f"switch it on, or {advise_on_loss(name, self._deployment.name)}"
             self._plan.errors.append(f"{said} is not present: {hint}")
         elif missing := [one.name for one in home.volumes if one.missing and not is_there]:

@@ -91,7 +91,8 @@ _RELEASE = _record(
 )
 _HISTORY = _record("name revision", releases=_RELEASE)
 _VOLUME = _record(
-    "name machine application generation used size previous target stopped kept_until missing copy_of",
+    "name machine application generation used size previous kept_until missing copy_of",
+    move=_record("kind phase target"),
     error=_hide,
     loss=_hide,
 )

@@ -17,6 +17,7 @@ from ...common.unit.file import requirements, runs_once
 from ...messages.volume_calls import CheckVolumes, DropSnapshots, EnterPool
 from ...messages.volumes import UNCHECKED, MoveKind, MovePlan, StoredSnapshot
 from ...store.model import LAUNCHED
+from ..leader.conflicts import Activity, judge
 from ..leader.healing import widespread
 from ..leader.host import counted
 from ..leader.records import ClusterRecords
@@ -24,7 +25,7 @@ from .migrations import find_settled_release
 from .standby_checks import Readiness
 from .status import shares_zone
 from .users import Protected, RefusedError, Users
-from .volume_store import aborted, moving, write_records
+from .volume_store import aborted, begin_move, write_records
 from .work import Worker, WorkError, generations
 
 log = logging.getLogger(__name__)
@@ -57,8 +58,10 @@ def may_fail_over(own: Protected, users: Users, records: ClusterRecords) -> bool
 
 def fault_of(own: Protected, users: Users, records: ClusterRecords) -> str:
     """Return the kind of the fault for which an application leaves its machine although that is present, or ""."""
-    machine, application = records.presence.get(own.machine), records.applications.get(own.application)
-    if not machine or not machine.faults or own.machine in records.draining or (application and application.active):
+    machine = records.presence.get(own.machine)
+    if not machine or not machine.faults or own.machine in records.draining:
+        return ""
+    if judge(records, Activity.FAULT_FAILOVER, [own.application]).obstacle:
         return ""
     kinds = machine.faults.keys() - widespread(records.presence) - {SYSTEMD, *machine.recovering}
     services = (name for name in users.of(own.volumes) if not runs_once(users.units[name].options))
@@ -102,8 +105,8 @@ def needless(users: Users, records: ClusterRecords) -> Iterator[StoredSnapshot]:
     """Yield the snapshots on present machines that can go. They outlive their application, as volumes do."""
     for one in records.snapshots.values() if not records.broken else ():
         own, application = users.protected.get(one.application), records.applications.get(one.application)
-        is_moving = any(volume.move and volume.application == one.application for volume in records.volumes.values())
-        if records.is_gone(one.machine) or is_moving or (application and application.active):
+        volumes = [volume for volume in records.volumes.values() if volume.application == one.application]
+        if records.is_gone(one.machine) or judge(records, Activity.DROP_SNAPSHOTS, [one.application], volumes).obstacle:
             continue
         if own is None:
             copies = (other for other in records.snapshots.values() if other.application == one.application)
@@ -204,22 +207,21 @@ class Standbys:
 
     async def _enter_pool(self, own: Protected) -> bool:
         """Return whether all volumes have snapshots. If not, it copies them once, and begins their move."""
-        name, leader = own.application, self._leader
+        name = own.application
         call = EnterPool(name, generations(own.volumes))
         if await self._worker.watching(self._worker.call(own.machine, call), lambda: self._objection(own)):
             return True
         failure = next((one.error for one in own.volumes if one.error), "")
         if failure and time.monotonic() < self._stopped_at.get(name, -POOL_RETRY) + POOL_RETRY:
             raise WorkError(failure)
-        application, (_users, now) = leader.records.applications.get(name), self._look(name)
-        if now and not (application and application.active):  # a release would take the stop for a failure
+        users, now = self._look(name)
+        if now and await self._begin(MovePlan(now.volumes, users.of(now.volumes), now.machine), MoveKind.POOL):
             self._stopped_at[name] = time.monotonic()
-            await self._begin(MovePlan(now.volumes, target=now.machine), MoveKind.POOL)
         return False
 
     async def _begin(self, plan: MovePlan, kind: MoveKind) -> bool:
-        leader, changed = self._leader, moving(plan, kind)
-        if revision := await write_records(self._worker.etcd, leader.records, changed, guards=[leader.guard]):
+        leader = self._leader
+        if revision := (await begin_move(self._worker.etcd, leader.records, plan, kind, [leader.guard]))[0]:
             await leader.changed_since(revision - 1)
         return bool(revision)
 
@@ -228,7 +230,7 @@ class Standbys:
         users, own = self._look(application)
         if own and may_fail_over(own, users, self._leader.records):
             try:
-                await self._begin(users.plan_move(own.volumes[0], "", from_standby=True), MoveKind.FAILOVER)
+                await self._begin(users.plan_move(own.volumes[0], "", MoveKind.FAILOVER), MoveKind.FAILOVER)
             except RefusedError as error:
                 here = self._worker.snapshot(own.machine, application)
                 await self._worker.store([replace(here, error=f"its failover waits: {error}")])
@@ -251,7 +253,7 @@ class Standbys:
         if kind.uses_standby_copy and (not own.copy.is_fit or is_too_soon):
             return
         try:
-            if await self._begin(users.plan_move(own.volumes[0], own.copy.machine, kind.uses_standby_copy), kind):
+            if await self._begin(users.plan_move(own.volumes[0], own.copy.machine, kind), kind):
                 tried[kind] = time.monotonic()
         except RefusedError as error:
             here = self._worker.snapshot(own.machine, application)

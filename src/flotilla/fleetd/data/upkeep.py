@@ -23,6 +23,7 @@ from ...messages.machine_requests import Call, MachineRequest
 from ...messages.volume_calls import InspectVolume, MarkVolumes
 from ...messages.volumes import STANDBY_RETRY, UNCHECKED, VOLUME_NAME, Marker, Volume
 from ...runtime.tasks import cancel_and_wait
+from ..leader.conflicts import Activity, judge
 from ..leader.loop import LeaderLoop
 from .inventory import list_global_data
 from .moves import Move
@@ -245,10 +246,9 @@ class VolumeUpkeep:
 
     def _copying(self, own: Protected) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
         records, standbys, name, now = self._leader.records, self._standbys, own.application, time.time()
-        is_released = name not in records.applications or not records.applications[name].active
         if (left := standbys.due_at(own) - now) > 0:
             self._next_look = min(self._next_look, time.monotonic() + left)
-        elif (own.copy and own.copy.is_of(own.volumes)) or (is_released and not records.get_protection(name).lock):
+        elif (own.copy and own.copy.is_of(own.volumes)) or not judge(records, Activity.FIRST_COPY, [name]).obstacle:
             yield ("standby", name), ("copy", name, own.machine), 0.5, partial(standbys.copy, name)
 
     def _started(self, users: Users, volume: Volume) -> frozenset[str] | None:

@@ -11,7 +11,8 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from ...messages.volumes import MovePlan, StoredSnapshot, Volume, is_folder, overlaps
+from ...messages.volumes import MoveKind, MovePlan, StoredSnapshot, Volume, is_folder, overlaps
+from ..leader.conflicts import judge_move
 from ..leader.host import Host, counted
 from ..leader.placement import Placement
 from ..leader.records import ClusterRecords
@@ -164,31 +165,21 @@ class Users:
             trial.add(name, needs)
         return ""
 
-    def _obstacles(self, volumes: Sequence[Volume], names: Collection[str], from_standby: bool) -> Iterator[str]:
+    def _obstacles(self, volumes: Sequence[Volume], names: Collection[str], kind: MoveKind) -> Iterator[str]:
         records, first = self._records, volumes[0]
-        if records.is_gone(first.machine) and not from_standby:
+        if records.is_gone(first.machine) and not kind.uses_standby_copy:
             hint = "bring it back, or see 'flotilla restore --help'"
             yield f"its machine {records.host_name(first.machine)} is not present: {hint}"
+        if conflict := judge_move(records, kind, volumes, names).obstacle:
+            yield conflict
         for one in volumes:
-            if one.move:
-                yield f"{one.name} is moving to {records.host_name(one.move.target)} already: wait for that"
-            if one.machine in one.leftovers and not from_standby:
+            if one.machine in one.leftovers and not kind.uses_standby_copy:
                 yield f"the last move of {one.name} is being cleaned up: try again in a moment"
             if not names and (writers := self.list_global_users(one)):
                 yield f"{writers[0]} runs on every machine, and writes to {one.name}: copy it with 'flotilla volume cp'"
-        yield from self._obstacles_of_units(names, from_standby)
-
-    def _obstacles_of_units(self, names: Collection[str], from_standby: bool) -> Iterator[str]:
-        records = self._records
         for unit in (self.units[name] for name in names):
             if unit.needs.machine_id:
                 yield f"{unit.name} asks for its machine (MachineID=, constraints.machine_id): first take that away"
-        for name in sorted({self.units[name].application for name in names}.intersection(records.applications)):
-            # a release would wait for the lost machine, too
-            if (holder := records.applications[name].lock_holder) and not from_standby:
-                yield holder.in_progress(name)
-            if (lock := records.get_protection(name).lock) and not from_standby:
-                yield lock
 
     def refusals(self, volumes: Sequence[Volume], later: bool = False) -> dict[str, str]:
         """Map each other machine that is present to why it cannot take a group with its units, or to "".
@@ -204,18 +195,16 @@ class Users:
         others = (one for one in hosts if one.machine.id != volumes[0].machine)
         return {one.machine.id: self._refusal(volumes, names, one, later) for one in others}
 
-    def plan_move(self, volume: Volume, target: str, from_standby: bool = False) -> MovePlan:
+    def plan_move(self, volume: Volume, target: str, kind: MoveKind = MoveKind.REQUESTED) -> MovePlan:
         """Return the move of a volume's group to a machine; for "" to its standby, else the one with the fewest units.
 
         The units count as being on that machine for later calls. Raises :class:`RefusedError`.
-
-        :param from_standby: whether it is a failover, which takes the standby copy as it is
         """
         volumes, own = self.group(volume), self.protection(volume)
         names, standby = self._placement.add_followers(self.of(volumes)), own.copy.machine if own and own.copy else ""
-        if obstacle := next(self._obstacles(volumes, names, from_standby), ""):
+        if obstacle := next(self._obstacles(volumes, names, kind), ""):
             raise RefusedError(f"{volume.name} cannot move: {obstacle}")
-        if from_standby and not (target := standby):
+        if kind.uses_standby_copy and not (target := standby):
             raise RefusedError(f"{volume.name} has no standby copy: see 'flotilla volume ls'")
         refusals = self.refusals(volumes)
         if target and (why := refusals.get(target, "is not present")):
@@ -242,7 +231,7 @@ class Users:
                 and not (one.copy.late or one.copy.has_failed_check)
             ):
                 with contextlib.suppress(RefusedError):  # it waits for its machine, as those without a standby do
-                    plans.append(self.plan_move(one.volumes[0], one.copy.machine))
+                    plans.append(self.plan_move(one.volumes[0], one.copy.machine, MoveKind.SWITCHOVER))
         return plans
 
     def plan_drain(self, machine: str) -> tuple[list[MovePlan], list[Volume]]:
@@ -262,7 +251,7 @@ class Users:
             try:
                 if folders := [one.name for one in group if is_folder(one.name)]:
                     raise RefusedError(f"a folder moves only on request: 'flotilla volume move {folders[0]}'")
-                plans.append(self.plan_move(volume, ""))
+                plans.append(self.plan_move(volume, "", MoveKind.DRAIN))
             except RefusedError as error:
                 refused.append(replace(volume, error=str(error).removeprefix(f"{volume.name} cannot move: ")))
         return plans, refused

@@ -37,6 +37,7 @@ from ...messages.volumes import (
 )
 from ...store.keys import Keys
 from ...store.model import encode_record
+from ..leader.conflicts import Activity, judge, judge_move
 from ..leader.records import ClusterRecords
 from . import inventory
 from .status import Statuses
@@ -141,6 +142,20 @@ def moving(plan: MovePlan, kind: MoveKind) -> list[Volume]:
     return [replace(one, move=move, error="", fails_drain=False) for one in plan.volumes]
 
 
+async def begin_move(
+    client: e.Etcd, records: ClusterRecords, plan: MovePlan, kind: MoveKind, guards: Iterable[e.Json] = ()
+) -> tuple[int, MovePlan]:
+    """Write the records with which a move begins, and return etcd's revision and the plan with those records.
+
+    The revision is 0 if the move has not begun, as something conflicts with it or has changed since the plan.
+    """
+    clearance, changed = judge_move(records, kind, plan.volumes, plan.units), moving(plan, kind)
+    if clearance.obstacle:
+        return 0, plan
+    revision = await write_records(client, records, changed, guards=[*guards, *clearance.guards])
+    return revision, replace(plan, volumes=tuple(changed))
+
+
 class VolumeStore:
     """Every call may raise ``EtcdError``; those that change something also :class:`~.users.RefusedError`."""
 
@@ -218,13 +233,13 @@ class VolumeStore:
             if (move := volume.move) and request.target in ("", move.target):
                 group = tuple(one for one in records.volumes.values() if one.is_in_move(move.token))
                 return MovePlan(group, users.of(group), move.target, records.host_name(move.target))
-            plan = users.plan_move(volume, request.target)
+            kind = MoveKind.DRAIN if volume.fails_drain and volume.machine in records.draining else MoveKind.REQUESTED
+            plan = users.plan_move(volume, request.target, kind)
             if request.dry_run:
                 return plan
-            is_for_drain = volume.fails_drain and volume.machine in records.draining
-            changed = moving(plan, MoveKind.DRAIN if is_for_drain else MoveKind.REQUESTED)
-            if await write_records(self._etcd, records, changed):
-                return replace(plan, volumes=tuple(changed))
+            revision, plan = await begin_move(self._etcd, records, plan, kind)
+            if revision:
+                return plan
 
     async def cancel(self, machine: str, name: str) -> None:
         """End a volume's move, if it has one. Its units start again where they were."""
@@ -247,9 +262,9 @@ class VolumeStore:
             is_repeated = machine in records.draining
             records.draining.update(dict.fromkeys(others, "{}"))
             plans, refused = Users(records).plan_drain(machine)
-            groups = [moving(plan, MoveKind.DRAIN) for plan in plans]
-            groups += ([replace(one, fails_drain=one.fails_drain and is_repeated)] for one in refused)
-            revisions = [await write_records(self._etcd, records, group) for group in groups]
+            revisions = [(await begin_move(self._etcd, records, plan, MoveKind.DRAIN))[0] for plan in plans]
+            staying = (replace(one, fails_drain=one.fails_drain and is_repeated) for one in refused)
+            revisions += [await write_records(self._etcd, records, [volume]) for volume in staying]
             if all(revisions):
                 return
 
@@ -262,7 +277,7 @@ class VolumeStore:
                 await write_records(self._etcd, records, [replace(failed, fails_drain=False)])
                 continue
             plans = Users(records := await self.read_records()).plan_switchovers(machine) if records.snapshots else []
-            revisions = [await write_records(self._etcd, records, moving(plan, MoveKind.SWITCHOVER)) for plan in plans]
+            revisions = [(await begin_move(self._etcd, records, plan, MoveKind.SWITCHOVER))[0] for plan in plans]
             if all(revisions):
                 return
 
@@ -289,8 +304,6 @@ class VolumeStore:
         """
         listing = await self._etcd.prefix(prefix := self._keys.volume(machine))
         records = await self.read_records()
-        records.applications.clear()  # no release can hold a shutdown up
-        records.protections.clear()
         users, refusals = Users(records), []
         here = [one for one in users.protected.values() if one.machine == machine]
         for own in (one for one in here if one.application not in tried and not one.volumes[0].move):
@@ -301,8 +314,8 @@ class VolumeStore:
                     and not own.copy.has_failed_check
                     and not records.is_gone(own.copy.machine)
                 ):
-                    changed = moving(users.plan_move(own.volumes[0], own.copy.machine), MoveKind.SHUTDOWN)
-                    if await write_records(self._etcd, records, changed):
+                    plan = users.plan_move(own.volumes[0], own.copy.machine, MoveKind.SHUTDOWN)
+                    if (await begin_move(self._etcd, records, plan, MoveKind.SHUTDOWN))[0]:
                         tried.add(own.application)
                     return True
             except RefusedError as error:
@@ -328,10 +341,8 @@ class VolumeStore:
         for copy in (one for one in records.snapshots.values() if one.is_copy and one.machine == machine):
             if name in (f"{original}.{STANDBY}" for original in copy.generations):
                 return await self._remove_copy(records, copy, name.removesuffix(f".{STANDBY}"))
-        if volume.move:
-            raise RefusedError(f"{name} is moving: wait for that, or end it with 'flotilla volume move --cancel'")
-        if lock := records.get_protection(volume.application).lock:
-            raise RefusedError(lock)
+        if obstacle := judge(records, Activity.REMOVE_VOLUME, [volume.application], [volume]).obstacle:
+            raise RefusedError(obstacle)
         # only this record knows of them, and a later volume of this name would take them for its data
         for other in (one for one in volume.leftovers if not records.is_gone(one)):
             if failure := await clear_leftover(self._etcd, records, self._ask, volume, other):

@@ -30,12 +30,13 @@ from ..data.users import Users
 from ..data.volume_store import Ask
 from ..data.work import Worker, WorkError, read_current
 from ..host import calendar
+from ..leader.conflicts import judge_operation
 from ..leader.loop import LeaderLoop
 from ..leader.records import ClusterRecords
 from ..releases.admission import Admission
 from ..releases.store import ReleaseStore
 from . import backup, restore, verify
-from .requests import begin, may_interrupt, write_protection
+from .requests import begin, write_protection
 from .restore_plan import is_lost
 from .run import InterruptedOperationError, Run
 
@@ -276,7 +277,7 @@ class Operations:
         times = {kind: delay_retry(record, kind, moment, schedule.stops) for kind, moment in due.items()}
         if kind := next((kind for kind, moment in times.items() if moment <= now), ""):
             operation = Operation(name, kind, secrets.token_hex(8), now)
-            record = begin(record, operation) if may_interrupt(operation, record.operation) else record
+            record = record if judge_operation(records, operation).obstacle else begin(record, operation)
         if record != stored and stored == records.get_protection(name):
             await write_protection(self._worker.etcd, records, record, [self._leader.guard])
         return min((moment for moment in times.values() if moment > now), default=math.inf)

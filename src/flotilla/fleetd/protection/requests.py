@@ -16,8 +16,6 @@ from ... import etcd as e
 from ...messages.data_calls import ListBackups
 from ...messages.machine_requests import MachineRequest
 from ...messages.protection import (
-    COMMITTED,
-    MIGRATE,
     RESTORE,
     VERIFY,
     BackupList,
@@ -33,6 +31,7 @@ from ...store.model import encode_record
 from ..data.users import RefusedError
 from ..data.volume_store import Ask, VolumeStore
 from ..data.work import read_current
+from ..leader.conflicts import judge_operation
 from ..leader.records import ClusterRecords
 from . import restore_plan
 
@@ -52,15 +51,6 @@ async def write_protection(
     key = records.keys.protection(record.application)
     result = await client.txn([e.if_mod(key, records.mod(key)), *guards], [put_protection(records.keys, record)])
     return result.revision if result.succeeded else 0
-
-
-def may_interrupt(new: Operation, running: Operation | None) -> bool:
-    """Whether an operation may begin now. What brings an application back does not wait for a backup or a check."""
-    if running is None:
-        return True
-    if running.kind == RESTORE:  # of the volumes without an application, each may be somebody else's
-        return new.kind == RESTORE and running.stage != COMMITTED and bool(new.application)
-    return new.kind == RESTORE or (new.kind == MIGRATE and running.kind != MIGRATE)
 
 
 def begin(record: Protection, operation: Operation) -> Protection:
@@ -170,7 +160,7 @@ class Requests:
             if known := record.find(request.token):
                 return known
             operation = Operation(request.application, request.kind, request.token, now)
-            if record.operation and not request.dry_run and not may_interrupt(operation, record.operation):
+            if record.operation and not request.dry_run and judge_operation(records, operation).waits:
                 return record.operation
             _release, deployment = await read_current(self._etcd, records, request.application)
             if request.kind == RESTORE:
@@ -179,5 +169,10 @@ class Requests:
                 raise RefusedError(f"a clone has neither backups nor a standby: give -p {own.clone.source}")
             else:
                 _require_copy(request.kind, deployment)
-            if request.dry_run or await write_protection(self._etcd, records, begin(record, operation)):
+            clearance = judge_operation(records, operation)  # only its plan tells which volumes it is about
+            if clearance.obstacle and not clearance.waits:
+                raise RefusedError(clearance.obstacle)
+            if request.dry_run or await write_protection(
+                self._etcd, records, begin(record, operation), clearance.guards
+            ):
                 return operation

@@ -264,10 +264,6 @@ class _Planner:
         """Return the record that takes the place of another."""
         if old.key not in self._records.volumes:
             return old
-        if old.move:
-            raise RefusedError(
-                f"{old.name} is moving: wait for that, or end it with 'flotilla volume move --cancel {old.name}'"
-            )
         units = (self._users.units[name] for name in self._users.of([old]))
         if others := [one.name for one in units if one.application != self._name and one.desired == LAUNCHED]:
             raise RefusedError(f"{others[0]} uses {old.name} too: first stop that with 'fleetctl stop {others[0]}'")

@@ -24,6 +24,7 @@ from ...spec.deployment import Deployment
 from ...store.model import INACTIVE, LAUNCHED, LOADED, JobState, Unit, encode_unit
 from ..data.migrations import has_stopped_service, list_pending
 from ..data.work import Worker, WorkError, read_current
+from ..leader.conflicts import Activity, Clearance, judge
 from ..leader.exits import find_end
 from ..leader.records import ClusterRecords
 from ..releases.observe import observe, with_names
@@ -140,14 +141,14 @@ class Run:
                     await self.worker.leader.changed_since(self.worker.leader.revision)
         return bool(condition())
 
-    def _is_released(self) -> bool:
-        return self.name not in self.records.applications or not self.records.applications[self.name].active
+    def _judge_stop(self) -> Clearance:
+        return judge(self.records, Activity.STOP, [self.name])
 
     async def await_release(self) -> None:
         """Return when no release is deployed or watched, which would take a stop for a failure."""
-        if not self._is_released():
+        if self._judge_stop().obstacle:
             await self.note(progress="Waiting for the end of the release")
-            await self.wait_until(self._is_released)
+            await self.wait_until(lambda: not self._judge_stop().obstacle)
         await self.read_release()
 
     def list_units(self) -> list[Unit]:
@@ -197,7 +198,7 @@ class Run:
         """
         while True:
             await self.await_release()
-            key, units = self.records.keys.application(self.name), [*(choose or self.list_units)()]
+            clearance, units = self._judge_stop(), [*(choose or self.list_units)()]
             names = {
                 *self.operation.stopped,
                 *(one.name for one in units if one.desired == LAUNCHED and not one.is_job),
@@ -205,8 +206,8 @@ class Run:
             operation = replace(
                 self.operation, stopped=tuple(sorted(names)), progress="Stopping the services" * bool(names)
             )
-            if self._is_released() and await self.try_write(
-                replace(self.record, operation=operation), e.if_mod(key, self.records.mod(key))
+            if not clearance.obstacle and await self.try_write(
+                replace(self.record, operation=operation), *clearance.guards
             ):
                 break
         if not await self.wait_until(lambda: not self._list_running_jobs(units), JOB_FINISH_SECONDS):

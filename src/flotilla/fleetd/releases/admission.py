@@ -33,7 +33,9 @@ from ...plan.secrets import Secrets
 from ...spec import secret_uses
 from ...spec.deployment import Deployment
 from ...spec.request import Deploy, ReleaseRequest
+from ...store.model import Unit
 from ..host import calendar
+from ..leader.conflicts import Activity, Clearance, judge_release
 from ..leader.records import ClusterRecords
 from .clones import choose_copy
 from .secrets import SecretStore, to_stored
@@ -96,6 +98,8 @@ class Admission:
             plan = await self._plan(await self._prepare(request, view, permit), view, None, permit)
         except PlanError as error:
             return ReleasePlan(errors=error.args)
+        if not request.remove and (obstacle := _judge_plan(view, Activity.PLAN, plan).obstacle):
+            plan = replace(plan, errors=(obstacle, *plan.errors))
         if not (plan.changes or plan.refusals):  # the client goes on to judge by what it has read whether all is up
             _check_base(view.state.application, request)
         if plan.takeover:  # the client is about to stop containers for it
@@ -132,13 +136,14 @@ class Admission:
         """Return the new history, or None if the cluster has changed since the snapshot."""
         _check_versions(view.records)
         application = view.state.application
-        if holder := application.lock_holder:
-            raise ConflictError(holder.in_progress(application.name))
-        if lock := view.records.get_protection(application.name).lock:
-            raise ConflictError(lock)
+        activity = Activity.DOWN if request.remove else Activity.RELEASE
+        if obstacle := judge_release(view.records, activity, application.name).obstacle:
+            raise ConflictError(obstacle)
         _check_base(application, request)
         permit = await rights.apply_to(request, view.state)
         plan = await self._plan(prepared := await self._prepare(request, view, permit), view, copy, permit)
+        if (clearance := _judge_plan(view, activity, plan)).obstacle:
+            raise ConflictError(clearance.obstacle)
         if plan.refusals or plan.questions:
             raise PlanError(*plan.refusals, *plan.questions)
         if plan.takeover:
@@ -156,7 +161,7 @@ class Admission:
             rollback_to=plan.rollback_to,
             changes=plan.changes,
         )
-        return await self._store.add_release(view, plan.release, status, plan.volumes, plan.clone)
+        return await self._store.add_release(view, plan.release, status, plan.volumes, plan.clone, clearance.guards)
 
     async def _read_secrets(
         self, name: str, deploy: Deploy, used: Mapping[str, Iterable[str]], dry_run: bool = True
@@ -310,6 +315,12 @@ async def _isolate(request: ReleaseRequest, view: ClusterView) -> ReleaseRequest
     if request.deploy is None or not (request.deploy.clone or view.state.application.clone):
         return request
     return replace(request, deploy=await asyncio.to_thread(clones.prepare, request.deploy, view.state, time.time()))
+
+
+def _judge_plan(view: ClusterView, activity: Activity, plan: ReleasePlan) -> Clearance:
+    """Return whether a release may begin, also for the data that it is about to use."""
+    units = (Unit(unit.name, unit.options) for unit in plan.release.units) if view.records.volumes else ()
+    return judge_release(view.records, activity, view.state.application.name, units)
 
 
 def _check_versions(records: ClusterRecords) -> None:

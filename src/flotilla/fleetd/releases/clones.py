@@ -20,6 +20,7 @@ from ...store.model import INACTIVE
 from ..data.users import Protected, RefusedError, Users
 from ..data.volume_store import VolumeStore
 from ..data.work import Worker
+from ..leader.conflicts import Activity, judge
 from ..leader.records import ClusterRecords
 from .observe import list_exited
 
@@ -38,7 +39,9 @@ def list_copies(records: ClusterRecords, source: Deployment) -> dict[str, Restor
     own, record = users.protected.get(name), records.get_protection(name)
     backup = None if record.has_new_target else record.backup
     if own and (here := records.snapshots.get((own.machine, name))) and here.is_of(own.volumes):
-        is_busy = any(one.move or one.missing for one in own.volumes) or record.lock
+        is_busy = (
+            any(one.missing for one in own.volumes) or judge(records, Activity.CLONE, [name], own.volumes).obstacle
+        )
         if not (is_busy or records.is_gone(own.machine) or own.machine in records.draining):
             copies[SNAPSHOT] = _describe_snapshot(SNAPSHOT, own, own.machine, 0)
     if own and own.copy and not records.is_gone(own.copy.machine):

@@ -172,11 +172,13 @@ class ReleaseStore:
         status: ReleaseStatus,
         volumes: Sequence[Volume],
         clone: Clone | None = None,
+        conditions: Sequence[e.Json] = (),
     ) -> Application | None:
         """Store a release for the leader to roll out, with the records of its volumes, and return the new history.
 
         Returns None if the plan may no longer hold: since the snapshot any application has got a release, which may
-        own the same things, or this history or one of these records has changed. Raises :class:`ConflictError`.
+        own the same things, or this history or one of these records has changed, or one of the ``conditions``
+        is false. Raises :class:`ConflictError`.
         """
         application, records = view.state.application, view.records
         await self._check_files(release, is_rollback=bool(status.rollback_to))
@@ -189,7 +191,7 @@ class ReleaseStore:
         writes = self._release_writes(application, new, release)
         # A rollback removes its release, which no guard sees; it has written the network before.
         guards = [e.if_unchanged_since(self.keys.all(kind), view.revision) for kind in ("release", "network")]
-        guards.append(e.if_mod(key := self.keys.protection(application.name), records.mod(key)))
+        guards += conditions
         for volume in volumes[:_VOLUMES_AT_ONCE]:
             key = self.keys.volume(*volume.key)
             writes.append(e.op_put(key, encode_record(merge_record(records.volumes.get(volume.key), volume))))
