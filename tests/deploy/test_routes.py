@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from flotilla.common.network import ApplicationNetwork, RouteOptions
+from flotilla.common.network import ApplicationNetwork, Endpoint, RouteOptions
 from flotilla.common.unit.file import serialize
 from flotilla.fleetd.releases import transition
 from flotilla.plan.render import files, units
@@ -121,3 +121,12 @@ def test_a_maintenance_page_covers_the_whole_release() -> None:
 def test_a_guarded_path_that_goes_stays_until_the_replicas_have_changed() -> None:
     both = ApplicationNetwork(routes=tuple(render.routes(proxy(SITE, {**SITE, **ADMIN}), ())))
     assert transition.while_coming(both, replace(both, routes=both.routes[:1])) == both
+
+
+def test_a_route_knows_the_ports_of_both_versions_until_the_replicas_have_changed() -> None:
+    (route,) = render.routes(proxy(), ())
+    old, new = (ApplicationNetwork(routes=(replace(route, service="web", target=port),)) for port in (80, 81))
+    for meanwhile in (transition.while_coming(old, new), transition.while_coming(new, old, is_rollback=True)):
+        replicas = (Endpoint("", "web", ports=ports) for ports in ((), (80,), (80, 81), (81,)))
+        assert [*map(meanwhile.routes[0].choose_target, replicas)] == [80, 80, 80, 81]
+    assert transition.while_going(old, new) == new

@@ -80,6 +80,18 @@ def test_what_fails_at_once_is_never_ready_and_waits_longer_each_time(machine: M
     assert machine.list_events("READY")
 
 
+def test_fleetd_is_told_of_a_worker_that_was_up_and_ends_with_0(machine: Machine) -> None:
+    note = machine.root / "run/worker-ends" / UNIT
+    cases = [("web", 0, True), ("web", 3, False), ("routed", 0, False), ("web", 0, True)]
+    for number, (service, code, is_planned) in enumerate(cases, 1):
+        main = machine.call("run", machine.write_spec(service=service, NUMBER=str(number)))
+        machine.await_event("READY", number)
+        assert not note.exists()
+        machine.end(f"c{number}", code)
+        assert (main.wait(SECONDS), note.exists()) == (code, is_planned)
+    assert (run_to_end(machine, machine.write_spec(EXIT="0")), note.exists()) == (0, False), "it was never up"
+
+
 def test_why_there_is_no_container_is_the_units_status(machine: Machine) -> None:
     (required := machine.root / "required" / UNIT).mkdir(parents=True)
     (required / "data").symlink_to(machine.root / "pruned")

@@ -45,6 +45,9 @@ class Network:
         while (ROOT / "busy").exists():  # noqa: ASYNC110 (the test is another process)
             await asyncio.sleep(0.01)
 
+    def is_routed(self, service: str) -> bool:
+        return service == "routed"
+
     def can_rejoin(self, container: Inspection) -> bool:
         return self._containers.find_lease(container.id) is not None
 

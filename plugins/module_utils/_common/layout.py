@@ -25,6 +25,8 @@ BUNDLE_PACKAGES = f"{BUNDLE}/packages.json"
 RUNTIME = "/run/flotilla"
 #: Has a file for each scheduled job, in which its unit notes how its last run has ended.
 JOB_ENDS = f"{RUNTIME}/job-ends"
+#: Below ``RUNTIME``: has a file for each worker that was up and has just ended with 0, which is no crash.
+WORKER_ENDS = "worker-ends"
 #: Has the files of the units that fleet has given to a machine.
 UNIT_FILES = "/run/fleet/units"
 #: The PATH that systemd gives to services.

@@ -118,6 +118,7 @@ class Endpoint:
     :ivar names: of this container alone: the one in the engine, and its host name
     :ivar state: joining (it does not run yet), starting, ready, unhealthy or stopping
     :ivar draining: while it is stopping after it was healthy, the word by which machines report on it
+    :ivar ports: at which it listened when it came up
     """
 
     address: str
@@ -126,6 +127,7 @@ class Endpoint:
     names: tuple[str, ...] = ()
     state: str = JOINING
     draining: str = ""
+    ports: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -253,6 +255,7 @@ class Route:
     :ivar count: how many consecutive ports it has, from ``port`` and ``target`` on
     :ivar is_forwarded: whether the kernel forwards it, with the client's address; the proxy serves all other routes
     :ivar shared_with: the other applications that may have routes for ``host``
+    :ivar other_target: during a release that changes the containers' port, that of the other version; else 0
     """
 
     proxy: str
@@ -273,6 +276,12 @@ class Route:
     count: int = 1
     is_forwarded: bool = False
     shared_with: tuple[str, ...] = ()
+    other_target: int = 0
+
+    def choose_target(self, replica: Endpoint) -> int:
+        """Return the first port of a replica's own version."""
+        is_other = self.other_target in replica.ports and self.target not in replica.ports
+        return self.other_target if is_other else self.target
 
     @property
     def key(self) -> tuple[str, int, str, str, str]:

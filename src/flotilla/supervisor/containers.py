@@ -317,10 +317,10 @@ class Containers:
         if lease := self.find_lease(container):
             self._set(replace(lease, pending=False))
 
-    def set_up(self, container: str) -> None:
-        """Note that a container is up. It takes over from the others of its unit. Raises OSError."""
+    def set_up(self, container: str, ports: tuple[int, ...] = ()) -> None:
+        """Note that a container is up at these ports, in place of its unit's others. Raises OSError."""
         if lease := self.find_lease(container):
-            self._set(replace(lease, up=True, leaving=False))
+            self._set(replace(lease, up=True, leaving=False, ports=ports))
             for other in [one for one in self.leases.values() if one.unit == lease.unit and one.key != lease.key]:
                 self._set(replace(other, leaving=bool(other.pid)))
             self.save()

@@ -56,7 +56,7 @@ from .engine import Engine
 from .engine_network import EngineNetwork
 from .factory import Factory
 from .figures import Meter
-from .guests import Guests
+from .guests import Guests, list_routed_ports
 from .images import prune_images
 from .inspection import Inspection
 from .network import announcer, checks, floating, haproxy, kernel, leases, mesh, port_links, probe, proxy
@@ -72,6 +72,7 @@ from .network.silence import Silence
 from .network.system import Job, ThreadPerCall
 from .network.view import View
 from .new_volumes import NewVolumes
+from .readiness import list_open_ports
 from .replicas import Replicas
 from .streams import Streams
 from .vitals import Vitals
@@ -375,8 +376,12 @@ class Supervisor:
         lease = self._containers.find_lease(container.id)
         return lease is not None and (not lease.has_address or checks.is_within(lease.key, self._own.subnet))
 
+    def is_routed(self, service: str) -> bool:
+        return service in self.view().published or bool(list_routed_ports(self.view(), service))
+
     async def set_up(self, container: str) -> None:
-        self._containers.set_up(container)
+        lease = self._containers.find_lease(container)
+        self._containers.set_up(container, await list_open_ports(lease.pid) if lease and lease.pid else ())
         await self._tell_others()
 
     def _why_not_joinable(self, service: str) -> str:

@@ -61,6 +61,9 @@ class Network(Protocol):
     async def leave(self, container: str) -> None:
         """Return when no machine sends new connections to a container, and it has answered its routes' requests."""
 
+    def is_routed(self, service: str) -> bool:
+        """Return whether routes or announcements lead to a service."""
+
     def can_rejoin(self, container: Inspection) -> bool:
         """Whether a stopped container's address is still its own."""
 

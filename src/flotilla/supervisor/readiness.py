@@ -29,6 +29,7 @@ SLOW = 5.0
 OTHER_PORTS = 10.0
 #: From here on Linux chooses ports for programs that ask for any, and so another one at each start.
 FIRST_EPHEMERAL_PORT = 32768
+MOST_PORTS = 32
 # In the kernel's tables: the state of a socket that waits for clients, and what precedes an IPv4 address in IPv6.
 _WAITING, _MAPPED = {"tcp": "0A", "udp": "07"}, "0000000000000000FFFF0000"
 
@@ -58,6 +59,11 @@ def read_listeners(pid: int, protocol: str) -> dict[str, int]:
 async def list_ports(pid: int, protocol: str = "tcp") -> set[int]:
     """Return the ports on which the network namespace of a process listens, other than on loopback."""
     return {*(await asyncio.to_thread(read_listeners, pid, protocol)).values()}
+
+
+async def list_open_ports(pid: int) -> tuple[int, ...]:
+    """Return the lowest ports of TCP and UDP on which it listens, few enough for a record that all machines read."""
+    return tuple(sorted({*await list_ports(pid), *await list_ports(pid, "udp")})[:MOST_PORTS])
 
 
 def _explain_health(container: Inspection) -> str:

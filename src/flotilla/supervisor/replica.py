@@ -10,6 +10,7 @@ import logging
 import time
 from contextlib import suppress
 
+from ..common.layout import WORKER_ENDS
 from ..spec.replica import ReplicaSpec
 from . import host, update
 from .calls import Call
@@ -77,9 +78,29 @@ class Replica:
         await asyncio.sleep(min(2 ** min(failures, 8) - 2, LONGEST_BACKOFF))
         async with self.lock:
             begun, status = time.monotonic(), await self._supervise(call)
+        self._note_end(call.unit, status == 0 and self._is_worker_that_was_up(call))
         if status not in STOPPED and time.monotonic() - begun < SHORT_RUN:
             self._failures = call.arguments, failures + 1
         call.exit(status)
+
+    def _note_end(self, unit: str, is_planned: bool) -> None:
+        """Tell fleetd, which sees only that systemd restarts the unit, whether that follows a planned end."""
+        path = host.STATE / WORKER_ENDS / unit
+        with suppress(OSError):  # the end then counts as a crash
+            path.unlink(missing_ok=True)
+            if is_planned:
+                path.parent.mkdir(exist_ok=True)
+                path.write_text(f"{time.monotonic_ns()}\n", "ascii")
+
+    def _is_worker_that_was_up(self, call: Call) -> bool:
+        """Return whether the container of a call has come up, and serves nobody who would miss it until its restart."""
+        if self.own.record.call != call.id or not self.own.record.pid:
+            return False
+        try:
+            spec = read_spec(self.own.record.spec)
+        except OSError:
+            return False
+        return not (spec.ready_ports or self._factory.network.is_routed(spec.service))
 
     async def _supervise(self, call: Call) -> int:
         """Start the container unless an earlier supervisor has, and return its exit code when it has ended."""
@@ -131,6 +152,7 @@ class Replica:
         if not spec.is_job:
             await Readiness(self._factory.engine, self._containers, container).await_start(spec.ready_ports, report)
         if is_alive(container.pid, container.id):
+            self._note_end(call.unit, is_planned=False)
             await self._factory.network.set_up(container.id)
             await call.notify(_describe_up(spec, container), is_ready=True)
             self.own.save(pid=container.pid)

@@ -11,6 +11,7 @@ import pytest
 from flotilla.common.unit.file import parse_unit
 from flotilla.fleetd.agent import failures
 from flotilla.fleetd.host.systemd import ActiveState
+from flotilla.fleetd.releases.observe import FailureDetector
 from flotilla.messages.releases import SECTION
 from flotilla.store.model import Assignment, UnitState
 
@@ -68,3 +69,14 @@ async def test_an_unhealthy_replica_is_restarted(
     rig.failures.on_unhealthy([])
     assert [one.keeps_failing for one in rig.restarts if one.unhealthy] == restarts
     assert not rig.told.unhealthy
+
+
+def test_an_end_that_the_supervisor_has_noted_as_planned_is_no_crash(monkeypatch: pytest.MonkeyPatch, tmp_path) -> None:
+    monkeypatch.setattr(failures, "PLANNED_ENDS", tmp_path)
+    rig = Rig()
+    detector = FailureDetector([rig.told])
+    for number in range(2 * failures.MOST_FAILURES):
+        (tmp_path / NAME).write_text(str(number))
+        state = rig.see(UP, RESTING)
+        assert (state.keeps_failing, state.crashes, detector.detect([state])) == (False, 0, [])
+    assert detector.detect([state := rig.see(UP, RESTING)]) == [(state, 1)], "a note counts once"

@@ -220,3 +220,15 @@ def test_only_the_proxy_may_ask_for_an_awaited_service() -> None:
         "3.256.awaited.flotilla.internal.",
     )
     assert [held.read(source, name) for source in (SETTINGS.resolver, "10.68.0.2")] == [("web", 3), None]
+
+
+async def test_requests_reach_each_replica_at_the_port_of_its_version(machine: Machine) -> None:
+    shop, port = machine.view.applications["shop"], free_port()
+    routes = (replace(shop.routes[0], other_target=port, options=RouteOptions()),)
+    replicas = replace(replica("web", OLD), ports=(machine.target,)), replace(replica("web", OTHER), ports=(port,))
+    machine.view = replace(machine.view, applications={"shop": replace(shop, routes=routes)})
+    with closing(await asyncio.start_server(machine.serve, OTHER, port)):
+        for running in (replicas, replicas[1:]):
+            machine.view = replace(machine.view, endpoints={"a": running})
+            await machine.update_proxy()
+            assert {await machine.ask() for _try in range(4)} == {f"200 {one.address} 0" for one in running}

@@ -234,6 +234,22 @@ def test_connections_go_to_healthy_replicas_in_turn_and_avoid_a_silent_machine(c
         assert not is_accepted(cluster)
 
 
+@pytest.mark.parametrize("count", [1, 3])
+def test_a_port_and_its_relay_lead_to_each_replica_at_the_port_of_its_version(cluster: Cluster, count: int) -> None:
+    routes = tuple(replace(one, other_target=7100, count=count) for one in (TCP, UDP))
+    old, new = replace(NEAR, ports=(7000,)), replace(FAR, ports=(7100,))
+    cluster.show(new, routes=routes)
+    for kind in KINDS:
+        assert cluster.ask(new, CLIENT, A, 8079 + count, kind, target=7099 + count) == CLIENT
+        assert cluster.ask(new, A, DB_ADDRESS, 7000, kind, target=7100), "the way of the relays"
+    cluster.show(old, new, routes=routes)
+    with cluster.listen(old), cluster.listen(new, port=7100):
+        assert all(is_accepted(cluster) for _try in range(4))
+    if count == 1:
+        with cluster.listen(new, port=7100):
+            assert sorted(is_accepted(cluster) for _try in range(4)) == [False, False, True, True]
+
+
 def test_the_hosts_firewall_and_allow_close_a_port(cluster: Cluster) -> None:
     cluster.show(FAR)
     with cluster.listen(FAR):

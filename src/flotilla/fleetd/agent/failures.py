@@ -11,7 +11,9 @@ import logging
 import time
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass, replace
+from pathlib import Path
 
+from ...common.layout import RUNTIME, WORKER_ENDS
 from ...common.unit.file import runs_once
 from ...store.model import LAUNCHED, Assignment, Unit, UnitState
 from ..host.systemd import ActiveState, SystemdError
@@ -24,6 +26,17 @@ MOST_FAILURES = 5
 STABLE = 600.0
 #: Seconds for which a replica is unhealthy until it is restarted; they double with each restart in a row.
 RESTART_FIRST, RESTART_MOST = 10.0, 300.0
+#: The supervisor's notes of workers that have ended with 0, each with another content.
+PLANNED_ENDS = Path(RUNTIME, WORKER_ENDS)
+#: Is reported in place of systemd's auto-restart after such an end, as everybody takes that state for a failure.
+RESTART_WAIT = "restart-wait"
+
+
+def _read_planned_end(name: str) -> str:
+    try:
+        return (PLANNED_ENDS / name).read_text("ascii", "replace")
+    except OSError:
+        return ""
 
 
 @dataclass
@@ -38,6 +51,9 @@ class _History:
     """Unlike ``failures`` they are never forgotten, so that who reads two states knows of all between them."""
     was_stable: bool = False
     is_restarting: bool = False
+    planned_end: str = ""
+    """The last note of one that was counted."""
+    is_end_planned: bool = False
 
     def forget_if_stable(self) -> None:
         if self.up_since is not None and time.monotonic() > self.up_since + STABLE:
@@ -85,8 +101,13 @@ class Failures:
         history.forget_if_stable()
         history.up_since = None
         if new.sub.startswith("auto-restart") and not old.sub.startswith("auto-restart"):
-            history.failures += 1
-            history.crashes += 1
+            note = _read_planned_end(name)
+            history.is_end_planned = note not in ("", history.planned_end)
+            if history.is_end_planned:  # it has done its work, so it does not keep failing either
+                history.planned_end, history.failures = note, 0
+            else:
+                history.failures += 1
+                history.crashes += 1
 
     def add_to(self, state: UnitState) -> UnitState:
         """Return a unit's state with how it has fared."""
@@ -95,6 +116,7 @@ class Failures:
         keeps_failing = history.failures >= MOST_FAILURES and (history.up_since is None or history.is_restarting)
         return replace(
             state,
+            sub=RESTART_WAIT if history.is_end_planned and state.sub.startswith("auto-restart") else state.sub,
             unhealthy=history.is_restarting,
             keeps_failing=keeps_failing,
             was_stable=keeps_failing and history.was_stable,

@@ -306,7 +306,7 @@ class Phase:
         """Bring up the units that come, then switch the routes, then remove the units that go last."""
         end = max((number for number, unit in enumerate(units, 1) if unit.state != "absent"), default=0)
         done: set[str] = set()
-        await self._store_network(transition.while_coming(before, after))
+        await self._store_network(transition.while_coming(before, after, self._status.state == ROLLING_BACK))
         if failure := await self._run_steps(release, units[:end], done):
             return failure
         await self._store_network(transition.while_going(before, after))

@@ -15,11 +15,15 @@ def _services(before: ApplicationNetwork, after: ApplicationNetwork) -> tuple[Ne
     return (*after.services, *(service for service in before.services if not after.service(service.name)))
 
 
-def _meanwhile(new: Route, before: ApplicationNetwork) -> Route:
+def _meanwhile(new: Route, before: ApplicationNetwork, is_rollback: bool) -> Route:
     """A maintenance page and a limit on clients hold before the first new replica starts, and until the last is up."""
     old = next((one for one in before.routes if one.key == new.key), None)
     is_alike = old and (old.mode, old.tls, old.challenges, old.count) == (new.mode, new.tls, new.challenges, new.count)
     kept = old if old and is_alike else new
+    if kept.service and kept.service == new.service and kept.target != new.target:
+        # a container that an earlier supervisor has started tells no ports, and is of the version before the release
+        usual, other = (new.target, kept.target) if is_rollback else (kept.target, new.target)
+        kept = replace(kept, target=usual, other_target=other)
     moved = (one for one in before.routes if one.host and one.announced and one.key[2:] == new.key[2:])
     earlier = old or next(moved, new)
     had, has = earlier.options if earlier.mode == new.mode else new.options, new.options
@@ -30,18 +34,21 @@ def _meanwhile(new: Route, before: ApplicationNetwork) -> Route:
     )
 
 
-def while_coming(before: ApplicationNetwork, after: ApplicationNetwork) -> ApplicationNetwork:
+def while_coming(
+    before: ApplicationNetwork, after: ApplicationNetwork, is_rollback: bool = False
+) -> ApplicationNetwork:
     """Return what holds until the new replicas are up.
 
-    A route that stays still leads to its old service. One that goes is gone, as a container may need its port, unless
-    another route would take the requests that it guards. One that comes is there, as a certificate authority has to
-    reach it.
+    A route that stays still leads to its old service, and to each replica at the port of its own version. One that goes
+    is gone, as a container may need its port, unless another route would take the requests that it guards. One that
+    comes is there, as a certificate authority has to reach it.
     """
     ports = {(one.address, one.port, one.mode, one.tls) for one in after.routes}
     keys = {one.key for one in after.routes}
     going = (one for one in before.routes if one.key not in keys and one.options.guards)
     guarding = (one for one in going if (one.address, one.port, one.mode, one.tls) in ports)
-    return ApplicationNetwork(_services(before, after), (*(_meanwhile(one, before) for one in after.routes), *guarding))
+    staying = (_meanwhile(one, before, is_rollback) for one in after.routes)
+    return ApplicationNetwork(_services(before, after), (*staying, *guarding))
 
 
 def while_going(before: ApplicationNetwork, after: ApplicationNetwork) -> ApplicationNetwork:

@@ -86,7 +86,7 @@ def is_route(route: Route) -> bool:
     return (
         all(_NAME.fullmatch(name) for name in (route.proxy, route.announced, host, route.challenges) if name)
         and route.port in _PORTS
-        and 0 < route.count <= min(PORTS_MAX, _PORTS.stop - max(route.port, route.target))
+        and 0 < route.count <= min(PORTS_MAX, _PORTS.stop - max(route.port, route.target, route.other_target))
         and (not route.service or route.target in _PORTS)
         and (not route.address or is_address(route.address))
         and route.mode in ("http", "tcp", "udp")

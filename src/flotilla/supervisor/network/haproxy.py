@@ -200,7 +200,7 @@ def _resolved(view: View, route: Route) -> Route:
 def _servers(view: View, route: Route) -> frozenset[str]:
     """The service's own replicas, and whatever else is announced under its name, such as a user's own units."""
     route = _resolved(view, route)
-    own = {_place(one.address, route.target) for one in view.ready(route.service)}
+    own = {_place(one.address, route.choose_target(one)) for one in view.ready(route.service)}
     units = {one.unit for one in view.containers(route.service)}
     announced = (one for one in view.announced if one.service == route.announced and one.unit not in units)
     return frozenset(

@@ -33,6 +33,7 @@ class Lease:
     :ivar up: whether its unit has said that it is up
     :ivar leaving: whether it is about to be stopped
     :ivar owner: while it is, the container in whose network it listens, and which is drained in its place
+    :ivar ports: at which it listened when it came up
     """
 
     key: str
@@ -48,6 +49,7 @@ class Lease:
     leaving: bool = False
     paused: bool = False
     owner: str = ""
+    ports: tuple[int, ...] = ()
 
     @property
     def has_endpoint(self) -> bool:
@@ -123,6 +125,7 @@ def endpoints(leases: Collection[Lease], machine_address: str) -> tuple[Endpoint
             lease.names,
             listener.state,
             listener.run if listener.is_draining else "",
+            lease.ports,
         )
         for lease in sorted(leases, key=lambda one: one.key)
         if lease.state and lease.has_endpoint

@@ -13,9 +13,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Network, ip_address
 
-from ...common.network import ADMIT_IN, BRIDGE, INTERFACES, PORTS_LINK, NetworkSettings, Peer, Route
+from ...common.network import ADMIT_IN, BRIDGE, INTERFACES, PORTS_LINK, Endpoint, NetworkSettings, Peer, Route
 from .mesh import derive_mac
-from .rules import SYN, Table, format_choice, format_set
+from .rules import SYN, Table, format_set, list_forwardings
 from .view import View
 
 #: Connections from other machines have this mark, plus the number of the machine's subnet. Tailscale, netavark and
@@ -51,20 +51,17 @@ def _match(route: Route) -> str:
     return f"{address}{route.protocol} dport {route.ports_text}"
 
 
-def _list_replicas(view: View, route: Route) -> list[str]:
-    return sorted({one.address for one in view.ready(route.service) if view.is_container(one.address)})
+def _list_replicas(view: View, route: Route) -> list[Endpoint]:
+    return [one for one in view.ready(route.service) if view.is_container(one.address)]
 
 
 def _translate(view: View, routes: Sequence[Route]) -> Iterator[str]:
     # the ports of a range mostly belong to one session, as with passive FTP
     with_ranges = {route.service for route in routes if route.count > 1}
     for route in routes:
-        if replicas := _list_replicas(view, route):
-            is_by_client = route.service in with_ranges
-            choice = format_choice(replicas, "jhash ip saddr mod {} seed 0" if is_by_client else "numgen inc mod {}")
-            ports = format_set(f"{port} : {target}" for port, target in zip(route.ports, route.targets, strict=True))
-            target = "" if route.port == route.target else f" : {route.protocol} dport map {ports}"
-            yield f"{_match(route)} dnat to {choice}{target}"
+        chooser = "jhash ip saddr mod {} seed 0" if route.service in with_ranges else "numgen inc mod {}"
+        for end in list_forwardings(route, route.ports, _list_replicas(view, route), chooser):
+            yield f"{_match(route)} {end}"
 
 
 def _judge(view: View, routes: Sequence[Route]) -> Iterator[str]:

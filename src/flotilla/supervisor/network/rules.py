@@ -20,8 +20,11 @@ from ...common.network import (
     PORTS_LINK_PORT,
     RELAY_ADDRESS,
     RESOLVER_PORT,
+    Endpoint,
+    Route,
 )
 from . import queries
+from .checks import is_route
 from .view import View
 
 #: Tables of their own, as docker rewrites its tables and the host may have a firewall.
@@ -155,7 +158,38 @@ def format_choice(targets: Sequence[str], chooser: str = "numgen inc mod {}") ->
     return f"{chooser.format(len(targets))} map {{ {choices} }}"
 
 
+def list_forwardings(
+    route: Route, ports: range, replicas: Iterable[Endpoint], chooser: str = "numgen inc mod {}"
+) -> Iterator[str]:
+    """Yield the ends of the rules that share connections to these ports among replicas, each at its own ports.
+
+    There is one rule for each version's port. All but the last take only their share of what gets to them.
+    """
+    versions: dict[int, set[str]] = {}
+    for replica in replicas:
+        versions.setdefault(route.choose_target(replica), set()).add(replica.address)
+    left = sum(map(len, versions.values()))
+    for first, addresses in sorted(versions.items()):
+        share = f"{chooser.format(left)} < {len(addresses)} " if len(addresses) < left else ""
+        pairs = (f"{port} : {first + step}" for step, port in enumerate(ports))
+        target = "" if first == ports[0] else f" : {route.protocol} dport map {format_set(pairs)}"
+        yield f"{share}dnat ip to {format_choice(sorted(addresses), chooser)}{target}"
+        left -= len(addresses)
+
+
+def _changing_ports(view: View) -> Iterator[str]:
+    """Yield the rules by which the relays of published ports reach both versions of a service that changes its port."""
+    routes = (route for network in view.applications.values() for route in network.routes)
+    for route in (one for one in routes if one.other_target and one.is_forwarded and one.service in view.services):
+        replicas = [one for one in view.ready(route.service) if view.is_container(one.address)]
+        ports = f"{route.target}-{route.targets[-1]}" if route.count > 1 else route.target
+        match = f"ip daddr {view.address_of(route.service)} {route.protocol} dport {ports}"
+        if is_route(route):
+            yield from (f"{match} {end}" for end in list_forwardings(route, route.targets, replicas))
+
+
 def _services(view: View) -> Iterator[str]:
+    yield from _changing_ports(view)
     for address, found in translations(view).items():
         if targets := [target for target in found if ":" not in target]:
             yield f"ip daddr {address} dnat ip to {format_choice(targets)}"
