@@ -7,7 +7,10 @@ import json
 from dataclasses import replace
 
 import pytest
+from release_cluster import SECONDS
+from support.wait import wait
 
+from flotilla import etcd as e
 from flotilla.messages.volumes import MoveKind, MovePhase, MoveState, Volume
 from flotilla.store.model import (
     Assignment,
@@ -71,3 +74,34 @@ def test_the_end_of_a_failed_replica_is_read_in_its_earlier_form():
     assert [decode_assignment("assign/a/web", "web", old % revision).failed for revision in (0, 7)] == [True, False]
     failed = Assignment("web", (), "launched", done=True, revision=7, failed=True)
     assert decode_assignment("assign/a/web", "web", encode_assignment(failed)) == failed
+
+
+@pytest.mark.parametrize(
+    ("keys", "arrives", "has_loss"),
+    [
+        ({}, True, False),
+        ({"stopped": True}, True, False),
+        ({"origin": "standby", "stopped": True}, True, True),
+        ({"origin": "standby"}, False, False),  # its machine is back
+    ],
+)
+def test_the_leader_ends_a_move_that_protocol_2_has_begun(shop, keys, arrives, has_loss):
+    cluster, source = shop.cluster, "a" * 32
+    cluster.volumes["a"] = {"shop_data"}
+    services = "services: {db: {image: db, volumes: ['data:/data']}}\nvolumes: {data: }"
+    (shop.folder / "compose.yaml").write_text(f"name: shop\n{services}\nx-flotilla: {{db: {{standby: 10s}}}}\n")
+    shop.ok("up")
+
+    def read_volume():
+        return next(one for one in cluster.run(cluster.api.volumes.read_records()).volumes.values() if not one.copy_of)
+
+    def runs_on():
+        return cluster.call(lambda: [one.id for one in cluster.machines if "shop-db@1.service" in one.systemd.active])
+
+    (copy,) = (one for one in cluster.run(cluster.api.volumes.read_records()).snapshots.values() if one.is_copy)
+    record = {**json.loads(encode_record(read_volume())), "target": copy.machine, "token": "0123456789abcdef", **keys}
+    cluster.run(cluster.api.etcd.txn([], [e.op_put(cluster.api.keys.volume(source, "shop_data"), json.dumps(record))]))
+    wait("the end of the move", SECONDS, lambda: not read_volume().move, pause=0.05)
+    volume = read_volume()
+    assert (volume.machine, bool(volume.loss), volume.error) == (copy.machine if arrives else source, has_loss, "")
+    wait("the database", SECONDS, lambda: runs_on() == [volume.machine], pause=0.05)
