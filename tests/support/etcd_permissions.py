@@ -21,7 +21,7 @@ KEYS = (
         for kind, rest in (
             *(("assign", "/x.service"), ("state", "/x.service"), ("presence", ""), ("metadata", "/x")),
             *(("ask", "/1"), ("answer", "/1/0"), ("cut", "/job.service"), ("announce", "/web/web@1.service")),
-            ("job", "/job.service"),
+            *(("job", "/job.service"), ("promisers", "")),
         )
         for whose in ("own", "other")
     ),
@@ -35,6 +35,7 @@ WRITES = {
         "announce/{own}/",
         "cut/{own}/",
         "job/{own}/",
+        "promisers/{own}",
     ),
     "engine": ("leader", "target/", "assign/", "move/"),
     "api": ("unit/", "metadata/", "drain/", "move/", "ask/", "answer/", "member/", "protection/", "job/"),

@@ -21,7 +21,7 @@ if t.TYPE_CHECKING:
 
 
 #: Keys that tell which machines are present, and those that nobody else removes.
-KINDS = ("presence/", "drain/", "metadata/", "peer/", "endpoints/", "requests/", "snapshot/", "found/")
+KINDS = ("presence/", "drain/", "metadata/", "peer/", "endpoints/", "requests/", "snapshot/", "found/", "promisers/")
 
 #: Options of what removes users of machines that left; ``machines`` are those that stay.
 LEFT_ARGUMENTS: dict[str, t.Any] = {

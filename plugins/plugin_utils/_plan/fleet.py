@@ -150,6 +150,7 @@ MACHINE = (
     "peer/{id}",
     "endpoints/{id}",
     "requests/{id}",
+    "promisers/{id}",
 )
 
 

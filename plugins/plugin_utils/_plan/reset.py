@@ -57,7 +57,7 @@ def _shared_folders(host: Host) -> dict[str, t.Any]:
 def _keys(host: Host) -> list[dict[str, t.Any]]:
     """All others of a machine end with its lease."""
     prefix, machine = normal_prefix(host.values["fleet_etcd_key_prefix"]), host.facts["machine_id"]
-    single = [{"key": f"{prefix}{kind}/{machine}"} for kind in ("drain", "peer", "endpoints", "requests")]
+    single = [{"key": f"{prefix}{kind}/{machine}"} for kind in ("drain", "peer", "endpoints", "requests", "promisers")]
     return [*single, {"key": f"{prefix}metadata/{machine}/", "prefix": True}]
 
 

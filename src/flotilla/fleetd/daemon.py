@@ -17,6 +17,7 @@ import re
 import signal
 import socket
 import ssl
+import subprocess
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 from typing import Any
@@ -29,6 +30,7 @@ from ..common.config import Config, ConfigError, Login, load, logins
 from ..common.network import ALL_ADDRESSES
 from ..common.unit.faults import SYSTEMD, Health
 from ..messages.volumes import POOL_FOLDER
+from ..runtime.clock import now, trusted_until
 from ..runtime.sd_notify import notify
 from ..runtime.state_files import StateFiles
 from ..runtime.tasks import cancel_and_wait
@@ -37,8 +39,10 @@ from ..store.keys import Keys
 from ..store.model import Machine
 from ..store.presence import LeaseLost, Presence, booted
 from ..store.services import LEASE_SECONDS, ServiceRegistry
+from . import fence_command
 from .agent.agent import Agent
 from .agent.job_runs import JobRuns
+from .agent.promises import Giver, Holder
 from .api.access import NO_TLS
 from .api.app import make_app, make_runner
 from .api.connections import TlsSite
@@ -272,6 +276,11 @@ class Daemon:
         self.executor = Executor(self.etcd, keys, self.machine.id, self.agent.local.services)
         streams = StreamServer(self.agent.local.services)
         self.registry.peers = self.peers = Peers(self.registry.etcd, keys, self.machine.id, identity, streams.serve)
+        ttl = config.machine_ttl
+        self.holder = Holder(self.agent, state_files, identity.certificate, ttl, self.peers.ask_promise)
+        self.peers.giver = self.giver = Giver(self.agent, state_files, ttl)
+        self.executor.read_promise, self.leader.promises.ask = self.giver.count_left, self.registry.ask
+        self.presence.list_running = self.agent.fence.list_spared
         self.executor.before_restart = self.agent.volumes.refusal
         self.executor.after_restart = self.agent.publish_now
         tell = (self.presence.tell_warnings, self.presence.tell_certificates_end)
@@ -359,6 +368,9 @@ class Daemon:
             self.job_runs.run(),
             self.executor.run(),
             self.peers.run(),
+            self.holder.follow_standbys(),
+            self.holder.keep_asking(),
+            self.giver.follow_askers(),
             self.agent.quadlets.follow(self.presence.tell_podman),
         ]
         updates = OsUpdates.of_service(self.state_files) if self.config.self_updating else None
@@ -484,6 +496,11 @@ class Daemon:
 
     async def _shut_down(self) -> None:
         """``systemctl stop`` drains the machine, as upstream did; a restart leaves everything running."""
+        if self.agent.fence.held.promisers:
+            # There is no watchdog from here until the next fleetd is ready, and perhaps no etcd for a longer lease.
+            seconds, command = trusted_until(self.state_files) - now(), fence_command.make_command(str(self.path))
+            with contextlib.suppress(OSError, subprocess.TimeoutExpired):  # systemd would start no fleetd either
+                await asyncio.to_thread(fence_command.fence_later, seconds, command)
         drain = await self._is_final_stop()
         if drain and self._gives_last_copy():
             await self.registry.volumes.hand_over(self.machine.id)

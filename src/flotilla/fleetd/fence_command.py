@@ -10,12 +10,13 @@ from __future__ import annotations
 
 import logging
 import subprocess
+import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any
 
 from ..common.unit.name import name_timer
-from ..runtime.clock import now, trusted_until
+from ..runtime.clock import now, promised_until, trusted_until
 from ..runtime.state_files import StateFiles
 from ..store.model import LAUNCHED, LOADED
 from .host.supervisor_fence import skip_draining
@@ -27,20 +28,28 @@ LATER = "later"
 
 
 def run(state_files: StateFiles, service_result: str, grace: float, command: Sequence[str]) -> None:
-    """Fence now, or have systemd run this ``command`` again when the lease is over. ``grace`` is in seconds."""
-    deadline = trusted_until(state_files)
-    if must_fence(service_result, deadline, now()):
-        fence(state_files, grace)
+    """Fence now, and have systemd run this ``command`` again for what may run a while yet. ``grace`` is in seconds."""
+    deadline, promised, moment = trusted_until(state_files), promised_until(state_files), now()
+    if must_fence(service_result, deadline, moment):
+        spared = {unit: end for unit, end in promised.items() if not must_fence(service_result, end, moment)}
+        if spared:
+            fence_later(min(spared.values()) - moment, command)
+        fence(state_files, grace, spared)
     elif service_result not in ("", "success", LATER):
-        fence_later(deadline - now(), command)
+        fence_later(deadline - moment, command)
+
+
+def make_command(config: str) -> list[str]:
+    """Return the command line of ``fleetd --fence``."""
+    return [sys.argv[0], "-config", config, "--fence"]
 
 
 def must_fence(service_result: str, deadline: float, moment: float) -> bool:
     """Whether a fleetd that ended this way leaves its ``OnPartition=stop`` units to nobody.
 
-    ``deadline`` is until when its lease surely lived and ``moment`` is now, both in seconds since boot. One that ended
-    otherwise than by its watchdog is started again at once and looks after its units itself, unless it cannot start:
-    :func:`fence_later`.
+    ``deadline`` is until when its lease or a promise surely lasted and ``moment`` is now, both in seconds since boot.
+    One that ended otherwise than by its watchdog is started again at once and looks after its units itself, unless it
+    cannot start: :func:`fence_later`.
     """
     if service_result in ("", "success"):
         return False
@@ -68,13 +77,13 @@ def _must_stop(record: dict[str, Any]) -> bool:
     return record.get("fenced") is True and (record.get("job") == LAUNCHED or record.get("is_job") is True)
 
 
-def fence(state_files: StateFiles, grace: float) -> None:
+def fence(state_files: StateFiles, grace: float, spared: Collection[str] = ()) -> None:
     """Stop what must not run beside a copy elsewhere: fleetd hangs, and nobody else on this machine will do it.
 
-    What does not stop within half of the ``grace`` (seconds) is killed.
+    What does not stop within half of the ``grace`` (seconds) is killed. The ``spared`` units are left alone.
     """
     records = {name: state_files.read(name) for name in state_files.names("unit-")}
-    fenced = {name: r for name, r in records.items() if _must_stop(r)}
+    fenced = {name: r for name, r in records.items() if _must_stop(r) and r.get("name") not in spared}
     units = set(map(_service_of, fenced.values()))
     stops = {}
     for record_name, record in fenced.items():

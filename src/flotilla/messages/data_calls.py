@@ -15,7 +15,7 @@ from types import MappingProxyType
 from typing import Any
 
 from ..common.unit.claim import Claim
-from .machine_requests import COPY_SECONDS, LOOK_SECONDS, SLOW_SECONDS, Call
+from .machine_requests import COPY_SECONDS, LOOK_SECONDS, QUICK_SECONDS, SLOW_SECONDS, Call
 from .protection import Backup, BackupList, RestorePlan
 from .volumes import Marker, StoredSnapshot, Volume
 
@@ -225,3 +225,15 @@ class DiscardStaged(Call[None]):
     name = "discard-staged"
     seconds = SLOW_SECONDS
     plan: RestorePlan
+
+
+@dataclass(frozen=True)
+class ReadPromise(Call[float]):
+    """Tell for how many seconds the machine's last promise not to take over holds; less than 0 if it is over."""
+
+    name = "read-promise"
+    seconds = QUICK_SECONDS
+    empty = 1.0  # no answer ends a promise
+    by_fleetd = True
+    blocking_faults = ()
+    application: str

@@ -8,11 +8,13 @@ from __future__ import annotations
 import json
 import logging
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
+from ..common import codec
 from ..common.atomic_file import write_atomic
 
 log = logging.getLogger(__name__)
+T = TypeVar("T")
 
 
 class StateFiles:
@@ -32,6 +34,13 @@ class StateFiles:
         except (OSError, ValueError):
             return {}
         return value if isinstance(value, dict) else {}
+
+    def load(self, name: str, kind: type[T]) -> T | None:
+        """Return the dataclass that a record was encoded from; None when there is none or it cannot be read."""
+        try:
+            return codec.decode(kind, self.read(name))
+        except ValueError:
+            return None
 
     def write(self, name: str, record: dict[str, Any]) -> None:
         write_atomic(self._path(name), json.dumps(record, sort_keys=True), 0o600)

@@ -14,6 +14,7 @@
 * ``application/``: a history. ``release/``: a release with its rollback. ``file/``: encrypted files.
 * ``volume/``: where data are. ``found/``: data without such a record. ``snapshot/``: snapshots and standby copies.
   ``protection/``: an application's backups and verifications.
+* ``promisers/``: the standby machines on whose promises a machine's units run on without etcd.
 * ``access``: hashes of access keys, grants and limits.
 """
 
@@ -110,6 +111,9 @@ class Keys:
     def requests(self, machine: str = "") -> str:
         return f"{self.prefix}requests/{machine}"
 
+    def promisers(self, machine: str = "") -> str:
+        return f"{self.prefix}promisers/{machine}"
+
     def network(self, application: str = "") -> str:
         return f"{self.prefix}network/{application}"
 
@@ -135,6 +139,6 @@ class Keys:
         if kind in OF_MACHINES:
             machine, _slash, name = rest.partition("/")
             return kind, machine, name
-        if kind in ("presence", "member", "drain", "peer", "endpoints", "requests"):
+        if kind in ("presence", "member", "drain", "peer", "endpoints", "requests", "promisers"):
             return kind, rest, ""
         return kind, "", rest

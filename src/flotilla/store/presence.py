@@ -171,6 +171,8 @@ class Presence:
         self.lease: Lease | None = None
         self.problem = "has not registered yet"
         """Why the machine is not present in etcd, or ""."""
+        self.list_running: Callable[[Lease], list[e.Json]] = lambda _lease: []
+        """Returns the writes of the states of units that have run on without a lease, and must never seem stopped."""
         self._changed = asyncio.Event()
         self._warnings: dict[str, tuple[str, ...]] = {}
         self._faults: dict[str, Mapping[str, str]] = {}
@@ -256,9 +258,8 @@ class Presence:
         if lease.deadline < trusted_until(self.state_files):  # first, as etcd's answer may be lost
             self.state_files.keep("deadline", {"boottime": lease.deadline})
         key = self.keys.presence(self.machine.id)
-        return (
-            await self.etcd.txn([e.if_mod(key, revision)], [e.op_put(key, self._record(nonce), lease.id)])
-        ).succeeded
+        writes = [e.op_put(key, self._record(nonce), lease.id), *self.list_running(lease)]
+        return (await self.etcd.txn([e.if_mod(key, revision)], writes)).succeeded
 
     async def _move_states(self, lease: Lease) -> None:
         """The leader takes a unit without a state on a present machine for stopped, and may start it elsewhere."""

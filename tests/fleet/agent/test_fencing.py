@@ -12,7 +12,9 @@ from pathlib import Path
 import pytest
 from support.commands import ROOT
 
-from flotilla.fleetd.fence_command import fence, fence_later, must_fence
+from flotilla.common import codec
+from flotilla.fleetd.cluster.promise_rule import Held
+from flotilla.fleetd.fence_command import fence, fence_later, must_fence, run
 from flotilla.fleetd.main import main
 from flotilla.runtime.clock import now
 from flotilla.runtime.state_files import StateFiles
@@ -119,3 +121,28 @@ def test_a_unit_is_fenced_although_fleetds_libraries_are_missing(tmp_path: Path)
         env={"PATH": str(tmp_path), "PYTHONPATH": str(ROOT / "src"), "SERVICE_RESULT": "exit-code"},
     )
     assert output == b"stop -- db.service\n"
+
+
+@pytest.mark.parametrize(
+    ("result", "promised", "stopped", "looks_again"),
+    [
+        ("signal", 7.0, ["single.service"], True),  # the next fleetd may go on asking, or fail to start
+        ("later", 7.0, ["single.service"], True),
+        ("later", -1.0, ["db.service", "single.service"], False),
+        ("watchdog", 7.0, ["db.service", "single.service"], False),
+    ],
+)
+def test_a_promise_spares_its_unit_until_it_is_over(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, result: str, promised: float, stopped: list[str], looks_again: bool
+) -> None:
+    for name in ("systemctl", "systemd-run"):
+        (tmp_path / name).write_text(f'#!/bin/sh\necho "$*" >>{tmp_path}/log\n')
+        (tmp_path / name).chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    state_files = StateFiles(tmp_path / "state")
+    for name in ("db.service", "single.service"):
+        state_files.write(f"unit-{name}", {"name": name, "fenced": True, "job": "launched"})
+    state_files.write("held", codec.encode(Held(until={"db.service": now() + promised})))
+    run(state_files, result, 2.0, ["fleetd", "--fence"])
+    log = (tmp_path / "log").read_text()
+    assert (sorted(re.findall(r"stop -- (\S+)", log)), "sleep 7.0" in log) == (stopped, looks_again)

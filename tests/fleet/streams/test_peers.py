@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from support.etcd import EtcdProcess
@@ -16,7 +17,7 @@ from support.wait import wait_async
 
 from flotilla.etcd import Etcd, EtcdError, op_delete, op_put
 from flotilla.fleetd.cluster.remote_exec import Request
-from flotilla.fleetd.streams.peers import Identity, Peers
+from flotilla.fleetd.streams.peers import Contact, Identity, Peers
 from flotilla.fleetd.streams.server import StreamServer
 from flotilla.fleetd.streams.unit_journal import read_journal
 from flotilla.runtime.link import MachineCall
@@ -123,3 +124,26 @@ async def test_a_call_of_a_later_version_is_refused_in_words(pair: Pair) -> None
         while not (content := (await link.receive(20))[1]):
             pass
     assert b"teleport" in content
+
+
+async def test_a_promise_needs_no_etcd_but_the_remembered_certificates(pair: Pair) -> None:
+    (asker, known), (stranger, other) = pair.make(A), pair.make(A, "stranger")
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        asker._port = stranger._port = port = free.getsockname()[1]
+    identity = Identity(pair.folder / B)
+    listener = Peers(None, pair.keys, B, identity, StreamServer().serve, port)
+    task, contact = asyncio.create_task(listener.run("127.0.0.1")), Contact("127.0.0.1", identity.certificate)
+    await asyncio.sleep(0.05)
+    try:
+        with pytest.raises(OSError, match="closed the connection"):  # as an older fleetd does
+            await asker.ask_promise(contact, ["shop"])
+        listener.giver = SimpleNamespace(
+            find_certificate={A: known.stream_certificate}.get, promise=lambda machine, names: [machine, *names]
+        )
+        assert await asker.ask_promise(contact, ["shop"]) == (A, "shop")
+        with pytest.raises(OSError, match=r"does not answer|no connection"):
+            await stranger.ask_promise(contact, ["shop"])
+        with pytest.raises(OSError, match="no connection"):
+            await asker.ask_promise(replace(contact, certificate=other.stream_certificate), ["shop"])
+    finally:
+        await cancel_and_wait(task)

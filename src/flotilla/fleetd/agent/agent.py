@@ -139,8 +139,8 @@ class Agent:
         """What is assigned; no more than "loaded" for a unit whose fence is up, and for a paused timer."""
         if self.draining:
             return None
-        want, have = self.assignments.wanted.get(name), self.local.get(name)
-        if want and have and ((self.fence.is_up and have.fenced) or name in self.stops.paused_timers):
+        want = self.assignments.wanted.get(name)
+        if want and name in self.local and (self.stops.is_fenced(name) or name in self.stops.paused_timers):
             return replace(want, desired=LOADED)
         return want
 
@@ -163,7 +163,8 @@ class Agent:
 
     def _on_fence(self, reason: str) -> None:
         self.stops.wake()
-        names = [name for name, local in self.local.items() if local.fenced]
+        fenced = [name for name, local in self.local.items() if local.fenced]
+        names = [name for name in fenced if self.fence.stops(name) or not self.fence.is_up]
         if names:
             log.warning("%s: %s", reason, ", ".join(sorted(names)))
         for name in names:
@@ -242,6 +243,7 @@ class Agent:
             self.publisher.changed(name)
 
     async def _converge(self, name: str) -> None:
+        await self.stops.fence_if_unknown(name)
         while name not in self.assignments.unusable:
             if self.wanted(name) is None and not self.assignments.known and not self.draining:
                 return

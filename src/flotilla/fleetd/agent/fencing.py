@@ -11,8 +11,12 @@ import math
 from collections.abc import Callable
 
 from ... import etcd as e
+from ...common import codec
 from ...runtime.clock import now, trusted_until
+from ...runtime.link import run_beside
 from ...runtime.state_files import StateFiles
+from ...store.presence import Lease
+from ..cluster.promise_rule import Held
 from ..host.supervisor_fence import skip_draining
 from ..host.systemd import Systemd
 from .states import Publisher
@@ -25,7 +29,8 @@ JUST_SECONDS = 1.0  # in which the agent acts on the assignments that it has rea
 class Fence:
     """Knows whether the machine may have been taken for dead, so that its fenced units must not run (``is_up``).
 
-    ``on_change`` is called with the reason when that changes.
+    Units with a standby are spared while they have a promise (``held``). ``on_change`` is called with the reason when
+    the fence goes up or down, and when a promise has run out.
     """
 
     def __init__(self, state_files: StateFiles, publisher: Publisher, on_change: Callable[[str], None]) -> None:
@@ -34,6 +39,31 @@ class Fence:
         self._publisher = publisher
         self._on_change = on_change
         self._lowered_at = -math.inf
+        self.held = state_files.load("held", Held) or Held()
+
+    def stops(self, name: str) -> bool:
+        """Whether a unit with ``OnPartition=stop`` must not run now."""
+        return self.is_up and not self.held.covers(name, now())
+
+    def rely_on(self, held: Held) -> None:
+        """Go by these promises, as do ``fleetd --fence`` and the next fleetd. Raises OSError."""
+        if held != self.held:
+            self._state_files.write("held", codec.encode(held))
+            self.held = held
+
+    def list_spared(self, lease: Lease) -> list[e.Json]:
+        """Return the writes of the states of units that may have run on a promise while the fence is up."""
+        return self._publisher.list_writes(self.held.until if self.is_up else (), lease)
+
+    @property
+    def lease_end(self) -> float:
+        """Until when the lease lets units run. A new one does not count before the fence is down."""
+        return -math.inf if self.is_up else self._deadline
+
+    @property
+    def _deadline(self) -> float:
+        lease = self._publisher.lease
+        return trusted_until(self._state_files) if lease is None else lease.deadline
 
     @property
     def was_just_up(self) -> bool:
@@ -43,24 +73,37 @@ class Fence:
     async def run(self) -> None:
         """Up when the machine's lease may have ended, down when there is one and etcd was read again."""
         while True:
-            lease = self._publisher.lease
-            left = (trusted_until(self._state_files) if lease is None else lease.deadline) - now()
-            if not self.is_up:
-                if left > 0:
-                    await asyncio.sleep(min(left, 1.0))
-                    continue
-                self.is_up = True
-                self._on_change("the machine may be declared dead, stopping its OnPartition=stop units")
-            elif left > 0 and lease is not None:
+            while (left := self._deadline - now()) > 0:  # noqa: ASYNC110 (a deadline)
+                await asyncio.sleep(min(left, 1.0))
+            self.is_up, spared = True, self._list_covered()
+            self._on_change("the machine may be declared dead, stopping its OnPartition=stop units")
+            # beside the reading of etcd, which may hang
+            await run_beside(self._await_return(), self._watch_promises(spared))
+            self.is_up, self._lowered_at = False, now()
+            self._on_change("the machine is present again")
+
+    async def _await_return(self) -> None:
+        while True:
+            await asyncio.sleep(0.2)
+            if self._publisher.lease is not None and self._publisher.lease.left > 0:
                 try:
                     await self._publisher.assignments.read()
                 except e.EtcdError as exc:
                     log.info("still fenced: %s", exc)
                 else:
-                    self.is_up, self._lowered_at = False, now()
-                    self._on_change("the machine is present again")
-                    continue
-            await asyncio.sleep(0.2)
+                    return
+
+    def _list_covered(self) -> set[str]:
+        return {name for name in self.held.until if self.held.covers(name, now())}
+
+    async def _watch_promises(self, spared: set[str]) -> None:
+        if spared:
+            log.warning("running on, as the standby machine promises not to take over: %s", ", ".join(sorted(spared)))
+        while spared:
+            await asyncio.sleep(0.1)
+            if (covered := self._list_covered()) != spared:
+                spared = covered
+                self._on_change("a standby machine's promise has run out, stopping the OnPartition=stop units")
 
 
 async def stop_in_time(systemd: Systemd, name: str, grace: float) -> None:

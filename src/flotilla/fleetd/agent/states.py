@@ -274,7 +274,11 @@ class Publisher:
 
     async def _write(self, names: Iterable[str], lease: Lease) -> None:
         async with self._writing:  # or an older state could arrive after a newer one
-            await e.write(self.etcd, [self._operation(name, lease) for name in names])
+            await e.write(self.etcd, self.list_writes(names, lease))
+
+    def list_writes(self, names: Iterable[str], lease: Lease) -> list[e.Json]:
+        """Return the operations that bring the states of units up to date in etcd."""
+        return [self._operation(name, lease) for name in names]
 
     async def _gather(self) -> None:
         """Wait a moment for more that is to be told, the longer while units are being started."""

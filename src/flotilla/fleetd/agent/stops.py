@@ -10,6 +10,7 @@ import logging
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 
 from ... import etcd as e
 from ...common.unit.name import name_timer
@@ -133,7 +134,7 @@ class Stops:
 
     def _may_wait(self, name: str, want: Assignment | None) -> bool:
         """Whether a unit's stop may be put off any longer; ``want`` is what it is stopped for."""
-        is_urgent = self._is_fenced(name) or (want is None and (self._fence.was_just_up or self._has_faults))
+        is_urgent = self.is_fenced(name) or (want is None and (self._fence.was_just_up or self._has_faults))
         return not is_urgent and self._wanted(name) == want
 
     def _find_dependants(self, name: str) -> list[str]:
@@ -175,7 +176,7 @@ class Stops:
 
     async def stop(self, name: str) -> None:
         """Stop a unit now, within the fence's time if that applies. Raises SystemdError."""
-        if self._is_fenced(name):
+        if self.is_fenced(name):
             await asyncio.shield(self._begin_fencing(name))
         else:
             self.note_cut(name)
@@ -185,6 +186,15 @@ class Stops:
             finally:
                 self._stopping.discard(name)
         self._ended.pop(name, None)
+
+    async def fence_if_unknown(self, name: str) -> None:
+        """Stop a fenced unit whose assignment is not known, as after a restart without etcd. Raises SystemdError."""
+        assigned = self._publisher.assignments
+        is_unknown = name in assigned.unusable or not assigned.known
+        if is_unknown and self.is_fenced(name) and self._local[name].job == LAUNCHED:
+            await self.stop(name)
+            self._local.keep(name, replace(self._local[name], job=LOADED, done=False))
+            self._publisher.changed(name)
 
     def has_failed_by_stop(self, name: str) -> bool:
         """Whether a replica has failed as it is being stopped, by fleetd or with the owner of its namespaces.
@@ -210,11 +220,12 @@ class Stops:
         A worker does nothing about a job that a timer has started, nor while it waits for a stop or a reload.
         """
         is_busy = self._states.get(name, AT_REST).active in ("deactivating", "reloading")
-        if self._is_fenced(name) and not self._states.is_at_rest(name) and (is_busy or self._local[name].is_job):
+        if self.is_fenced(name) and not self._states.is_at_rest(name) and (is_busy or self._local[name].is_job):
             self._begin_fencing(name)
 
-    def _is_fenced(self, name: str) -> bool:
-        return self._fence.is_up and name in self._local and self._local[name].fenced
+    def is_fenced(self, name: str) -> bool:
+        """Whether the fence forbids a unit to run."""
+        return name in self._local and self._local[name].fenced and self._fence.stops(name)
 
     def _begin_fencing(self, name: str) -> asyncio.Task[None]:
         """Return the task that stops a unit and kills it if need be; there is one at a time."""

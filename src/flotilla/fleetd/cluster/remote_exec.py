@@ -30,6 +30,7 @@ from ...common.journal import build_journal_command
 from ...common.layout import installed
 from ...common.unit.name import UnitNameError, validate_unit_name
 from ...common.unit.quadlet import restart_command, service_of
+from ...messages.data_calls import ReadPromise
 from ...messages.image_names import kept_name
 from ...messages.machine_calls import (
     Connect,
@@ -208,6 +209,8 @@ class Executor:
         """Returns why the unit with this name must not be restarted, or ""."""
         self.after_restart: Callable[[str], Awaitable[None]] | None = None
         """Brings the state of the unit with this name up to date in etcd."""
+        self.read_promise: Callable[[str], float] | None = None
+        """Answers :class:`ReadPromise` for an application."""
         self.faults: Mapping[str, str] = {}
         self.etcd = client
         self.keys = keys
@@ -295,6 +298,12 @@ class Executor:
         kinds = (kind for call in wanted.calls for kind in call.blocking_faults)
         return next(filter(None, map(self.faults.get, kinds)), "")
 
+    async def _answer_itself(self, wanted: MachineRequest) -> MachineReport | None:
+        match wanted.calls:
+            case [ReadPromise(application)] if self.read_promise:
+                return MachineReport().with_result(ReadPromise, self.read_promise(application))
+        return await _answer_in_fleetd(wanted)
+
     async def _machine(self, request: Request) -> AsyncGenerator[Answer, None]:
         """Run ``node machine-request``. Its input is the request, and the decrypted files that it names."""
         try:
@@ -302,7 +311,7 @@ class Executor:
             if fault := self._obstacle(wanted):
                 yield Answer(f"it {fault}\n", 1)
                 return
-            own = asyncio.create_task(_answer_in_fleetd(wanted))
+            own = asyncio.create_task(self._answer_itself(wanted))
             try:
                 if not (await asyncio.wait([own], timeout=FIRST_ANSWER_SECONDS / 20))[0] or not own.result():
                     yield Answer("")  # it may take long, so this tells that the machine is there

@@ -131,7 +131,7 @@ class Move:
             f" what it has written on {records.host_name(self._source)} since is kept there, as VOLUME.aside-*"
         )
         await self._watching(self._until_stopped())
-        await self._watching(self._worker.await_fence(self._source))
+        await self._watching(self._worker.await_fence(self._source, [own.application]))
         self._check_group()
         is_absent = [e.if_create(records.keys.presence(self._source), 0)] * self._is_failover
         undone = list_undone(records, own.application, copy.migrations)

@@ -38,6 +38,7 @@ from ...messages.volumes import (
 from ...store.keys import Keys
 from ...store.model import encode_record
 from ..leader.conflicts import Activity, judge, judge_move
+from ..leader.promises import explain_silence, list_promisers
 from ..leader.records import ClusterRecords
 from . import inventory
 from .status import Statuses
@@ -55,7 +56,7 @@ AT_ONCE = 32
 Ask = Callable[[str, MachineRequest], Awaitable[MachineReport]]
 _KINDS = (
     *("unit", "target", "assign", "state", "presence", "metadata"),
-    *("drain", "application", "protection", "volume", "found", "snapshot"),
+    *("drain", "application", "protection", "volume", "found", "snapshot", "promisers"),
 )
 
 
@@ -343,6 +344,8 @@ class VolumeStore:
                 return await self._remove_copy(records, copy, name.removesuffix(f".{STANDBY}"))
         if obstacle := judge(records, Activity.REMOVE_VOLUME, [volume.application], [volume]).obstacle:
             raise RefusedError(obstacle)
+        if silence := explain_silence(records, machine, list_promisers(records, machine, (), [volume.application])):
+            raise RefusedError(silence)
         # only this record knows of them, and a later volume of this name would take them for its data
         for other in (one for one in volume.leftovers if not records.is_gone(one)):
             if failure := await clear_leftover(self._etcd, records, self._ask, volume, other):

@@ -10,7 +10,7 @@ import asyncio
 import logging
 import secrets
 import time
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from dataclasses import dataclass, replace
 from functools import reduce
 from typing import Any, TypeVar
@@ -28,6 +28,7 @@ from ...messages.volumes import STANDBY, UNCHECKED, StoredSnapshot, Volume, form
 from ...spec.deployment import Deployment
 from ...store.model import RecordError, decode_record, encode_record
 from ..leader.loop import LeaderLoop
+from ..leader.promises import RETRY_SECONDS, explain_silence, list_promisers
 from ..leader.records import ClusterRecords
 from .migrations import find_settled_release, list_applied
 from .users import Protected
@@ -124,11 +125,18 @@ class Worker:
         """Return a machine's result of one call."""
         return (await self.request(machine, call)).get(type(call))
 
-    async def await_fence(self, machine: str) -> None:
-        """Return when a machine is present, or has surely stopped the units that must not run twice."""
+    def require_promisers(self, machine: str, applications: Collection[str]) -> None:
+        """Raise WorkError if nobody can say whether a missing machine still runs these applications."""
+        records = self.leader.records
+        if silence := explain_silence(records, machine, list_promisers(records, machine, applications=applications)):
+            raise WorkError(silence)
+
+    async def await_fence(self, machine: str, applications: Collection[str]) -> None:
+        """Return when a machine is present, or has surely stopped the applications' units that must not run twice."""
         leader = self.leader
-        while leader.records.is_gone(machine) and (seconds := leader.fenced_in(machine)):  # noqa: ASYNC110 (a deadline)
-            await asyncio.sleep(seconds)
+        while leader.records.is_gone(machine) and (seconds := leader.fenced_in(machine, applications)):
+            self.require_promisers(machine, applications)
+            await asyncio.sleep(min(seconds, RETRY_SECONDS))
 
     async def fill(self, plan: RestorePlan, token: str) -> None:
         """Make a plan's volumes, which nothing uses yet."""

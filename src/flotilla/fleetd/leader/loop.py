@@ -28,6 +28,8 @@ from ...runtime.state_files import StateFiles
 from ...store.keys import Keys
 from ...store.model import Target
 from ...store.presence import Lease, LeaseLost, Presence
+from ..cluster.promise_rule import RETURN_SECONDS
+from .promises import PromiseWaits, explain_silence, list_promisers
 from .records import ClusterRecords
 from .scheduler import plan
 from .scheduler_input import Change
@@ -54,7 +56,6 @@ TAKEOVER_LEAST = 10  # units that any machine may hold even then
 BOOT_SECONDS = 60.0
 """So long machines that have just booted, all of them, wait for those that are not there yet: power has come back."""
 BOOT_GATHER = 1.0  # seconds in which leases from before the power cut end, one after the other
-RETURN_SECONDS = 8.0  # so long a machine that is alive may need to register again, when etcd has ended its lease
 REFUSED_SECONDS = 60.0  # so long a unit of which etcd refuses the records is left alone, unless its owner changes it
 SHARE = 4  # planning takes at most one part in this many of the time, however large the cluster is
 
@@ -127,6 +128,7 @@ class LeaderLoop:
         self.grace = grace
         self._lost: dict[str, float] = {}
         """When each machine was first seen to be missing, on the clock of leases."""
+        self.promises = PromiseWaits(self._changed.set)
         self._refused: dict[str, tuple[int, float]] = {}
         """Units of which etcd refused a record: the unit's revision then, and until when it is left alone."""
         self._limited = False
@@ -253,6 +255,7 @@ class LeaderLoop:
         self.leading = True
         # Whoever led before may have seen a machine go; this loop counts from now on, which is never too short.
         self._lost.clear()
+        self.promises.forget()
         self._refused.clear()
         self._changed.set()
         return listing.revision
@@ -269,6 +272,7 @@ class LeaderLoop:
             raise
         finally:
             self.leading = False
+            self.promises.forget()
 
     async def _follow(self, revision: int) -> None:
         """Keep the image up to date; anything but a short break of the stream ends leading, which begins anew."""
@@ -287,6 +291,7 @@ class LeaderLoop:
         if self.records.watched(change) and self._matters(change):
             self._changed.set()
             if self.keys.split(change.key)[0] == "presence":
+                self.promises.forget(self.keys.split(change.key)[1])
                 self._replan_now.set()
 
     def _matters(self, change: e.WatchEvent) -> bool:
@@ -367,27 +372,36 @@ class LeaderLoop:
             machine = target.leaves or target.machine
             if machine not in self._lost:
                 continue
-            missing = moment - self._lost[machine]
+            missing, must_stop = moment - self._lost[machine], self._must_stop(name, target, machine)
+            promisers = list_promisers(self.records, machine, units=[name]) if must_stop else set()
+            promised = self.promises.count_left(self.records, machine, promisers, self.grace)
             if (left := boot_wait(booted, time.time(), missing)) > 0:
                 waiting[name] = f"waits for machine {machine}, which may still be booting, as all others have just done"
             elif (left := return_wait(self._steady(moment), missing)) > 0:
                 waiting[name] = f"waits for machine {machine}, which may be alive, as etcd has failed others, too"
-            elif (left := self.grace - missing) > 0 and self._must_stop(name, target, machine):
+            elif silence := (left := promised) == math.inf and explain_silence(self.records, machine, promisers):
+                waiting[name] = f"waits, since {silence}"
+            elif must_stop and (left := max(self.grace - missing, promised)) > 0:
                 waiting[name] = f"waits until machine {machine}, which was lost, has surely stopped it"
             else:
                 continue
             soonest = min(soonest or left, left)
-        if waiting:
+        if waiting and soonest < math.inf:
             self._wake_in(soonest)
         return waiting
 
-    def fenced_in(self, machine: str) -> float:
-        """Seconds until a missing machine counts as dead and has stopped its ``OnPartition=stop`` units; 0: it has."""
+    def fenced_in(self, machine: str, applications: Collection[str]) -> float:
+        """Seconds until a missing machine counts as dead and has stopped these applications' fenced units; 0: it has.
+
+        Infinity while a promise not to take over may still be prolonged.
+        """
+        promisers = list_promisers(self.records, machine, applications=applications)
+        promised = self.promises.count_left(self.records, machine, promisers, self.grace)
         moment = now()
         missing = moment - self._lost.setdefault(machine, moment)
         booted = [one.booted for one in self.records.presence.values()]
         waits = boot_wait(booted, time.time(), missing), return_wait(self._steady(moment), missing)
-        return max(0.0, self.grace - missing, *waits)
+        return max(0.0, self.grace - missing, promised, *waits)
 
     def _must_stop(self, name: str, target: Target, machine: str) -> bool:
         """What counts is what the machine was told, whatever has become of the unit since."""

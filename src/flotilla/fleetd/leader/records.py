@@ -33,6 +33,7 @@ from ...store.model import (
     decode_unit,
     decode_volume,
 )
+from ...store.promises import Promisers
 from .scheduler_input import SchedulerInput
 from .written import tie_to_written
 
@@ -69,6 +70,7 @@ class ClusterRecords:
         """Whether each one has answered the leader, by its URL."""
         self.volumes: dict[tuple[str, str], Volume] = {}
         self.snapshots: dict[tuple[str, str], StoredSnapshot] = {}
+        self.promisers: dict[str, Promisers] = {}
         self.cuts: dict[tuple[str, str], str] = {}
         """When a machine has stopped a job in the middle of a run, as text."""
         self.jobs: dict[tuple[str, str], JobRecord] = {}
@@ -92,6 +94,7 @@ class ClusterRecords:
             "found": self.found,
             "volume": self.volumes,
             "snapshot": self.snapshots,
+            "promisers": self.promisers,
             "cut": self.cuts,
             "job": self.jobs,
             "application": self.applications,
@@ -221,6 +224,8 @@ def _decode(kind: str, machine: str, name: str, kv: e.KV) -> object:
         return decode_volume(kv.key, machine, name, kv.value)
     if kind in ("application", "snapshot", "protection"):
         return _decode_of_application(kind, machine, name, kv)
+    if kind == "promisers":
+        return decode_record(Promisers, kv.key, kv.value)
     if kind in ("notices", "job"):
         return decode_places(kv.key, kv.value) if kind == "notices" else decode_record(JobRecord, kv.key, kv.value)
     return kv.value.decode("utf-8", "replace")

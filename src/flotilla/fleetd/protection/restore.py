@@ -59,6 +59,10 @@ async def _commit(run: Run, plan: RestorePlan) -> None:
 
 async def _prepare(run: Run, plan: RestorePlan, label: str) -> None:
     """Stage, stop, and write the new records. Until that last step, a failure leaves all volumes as they were."""
+    replaced = {one.replaces for one in plan.volumes} - {""}
+    applications = {run.name, *(one.volume.application for one in plan.volumes)}
+    for machine in replaced:
+        run.worker.require_promisers(machine, applications)
     if not run.operation.stage:
         if run.may_start:  # what an interrupted backup has stopped need not wait for the download
             await run.start_services(waits=False)
@@ -67,8 +71,8 @@ async def _prepare(run: Run, plan: RestorePlan, label: str) -> None:
         await run.note(stage=STAGED)
     list_commit(run.records, plan)
     await run.stop_services(lambda: _list_users(run, plan))
-    for machine in {one.replaces for one in plan.volumes} - {""}:
-        await run.worker.await_fence(machine)
+    for machine in replaced:
+        await run.worker.await_fence(machine, applications)
     # a machine that is new to the volumes gets them now, as their units come as soon as the records say so
     await _ask_all(
         run,

@@ -5,6 +5,9 @@
 
 Each makes a certificate of its own once after a boot, and has it in its presence record, which only that machine can
 write. So a machine is trusted for as long as it is present, and a revoked one is not.
+
+Requests for promises (:mod:`..cluster.promise_rule`) are made when etcd does not answer. They go by certificates
+that both sides have remembered, and their connections can carry nothing else.
 """
 
 from __future__ import annotations
@@ -15,9 +18,11 @@ import logging
 import socket
 import ssl
 import subprocess
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Protocol
 
 from ... import etcd as e
 from ...common.network import Peer
@@ -36,9 +41,34 @@ CONNECT_SECONDS = 5.0
 #: Connections that may be in their handshakes at one time.
 HANDSHAKES = 64
 _ID_BYTES = 32
+#: Comes before the id in a request for a promise. It is no id, so an older fleetd closes the connection.
+_FOR_PROMISE = "promise".ljust(_ID_BYTES)
 _NO_CHECK_TIME = 0x200000  # OpenSSL's X509_V_FLAG_NO_CHECK_TIME: clocks need not agree
 
 Serve = Callable[[Link, MachineCall], Awaitable[None]]
+
+
+@dataclass(frozen=True)
+class Contact:
+    """Where another machine's fleetd listens, and its certificate as in its presence record."""
+
+    address: str
+    certificate: str
+
+
+@dataclass(frozen=True)
+class _Applications:
+    """The request for a promise, and its answer."""
+
+    names: tuple[str, ...] = ()
+
+
+class Giver(Protocol):
+    """Answers requests for promises: see :class:`~..agent.promises.Giver`."""
+
+    def find_certificate(self, asker: str) -> str: ...
+
+    def promise(self, asker: str, applications: Collection[str]) -> list[str]: ...
 
 
 class Identity:
@@ -65,7 +95,7 @@ class Identity:
             log.warning("cannot make the certificate for streams, so other machines get no logs from here: %s", error)
         return self._read()
 
-    def make_context(self, other: Machine, is_server: bool) -> ssl.SSLContext:
+    def make_context(self, certificate: str, is_server: bool) -> ssl.SSLContext:
         """Return a context that shows this certificate, and trusts that of one machine. Raises OSError."""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if is_server else ssl.PROTOCOL_TLS_CLIENT)
         context.minimum_version = ssl.TLSVersion.TLSv1_3
@@ -73,7 +103,7 @@ class Identity:
         context.verify_flags |= _NO_CHECK_TIME
         context.load_cert_chain(self._file, self._key)
         try:
-            context.load_verify_locations(cadata=base64.b64decode(other.stream_certificate))
+            context.load_verify_locations(cadata=base64.b64decode(certificate))
         except ValueError:
             raise OSError("its fleetd has no certificate for streams: run site.yml") from None
         return context
@@ -90,6 +120,7 @@ class Peers:
     ) -> None:
         self._etcd, self._keys, self._machine = client, keys, machine
         self._identity, self._serve, self._port = identity, serve, port
+        self.giver: Giver | None = None
         self._handshakes = 0
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -130,46 +161,75 @@ class Peers:
 
     async def _connect(self, machine: str) -> Link:
         other, address = await self._find(machine)
-        context, writer = self._identity.make_context(other, is_server=False), None
+        hint = "see 'flotilla network'" if address != other.ip else "open that port between the machines"
+        return await self._shake_hands(Contact(address, other.stream_certificate), self._machine, hint)
+
+    async def ask_promise(self, contact: Contact, applications: Collection[str]) -> tuple[str, ...]:
+        """Return the applications that a machine promises not to take over. It needs no etcd. Raises OSError."""
+        with closing(await self._shake_hands(contact, _FOR_PROMISE + self._machine, "see whether it is up")) as link:
+            try:
+                await link.send(calls.CALL, calls.encode_message(_Applications(tuple(applications))))
+                return calls.decode_message(_Applications, (await link.receive(CONNECT_SECONDS))[1]).names
+            except (GoneError, ValueError) as error:
+                raise OSError(f"its fleetd does not answer: {error}") from None
+
+    async def _shake_hands(self, contact: Contact, greeting: str, hint: str) -> Link:
+        address, writer = contact.address, None
+        context = self._identity.make_context(contact.certificate, is_server=False)
         try:
             async with asyncio.timeout(CONNECT_SECONDS):
                 reader, writer = await asyncio.open_connection(address, self._port)
-                writer.write(self._machine.encode())
+                writer.write(greeting.encode())
                 await reader.readexactly(1)
                 await writer.start_tls(context)
             link, writer = Link(reader, writer), None
         except (OSError, EOFError) as error:
             why = "it has closed the connection" if isinstance(error, EOFError) else str(error) or "timed out"
-            hint = "see 'flotilla network'" if address != other.ip else "open that port between the machines"
             raise OSError(f"no connection to {address}, TCP port {self._port} ({why}): {hint}") from None
         finally:
             if writer:
                 writer.transport.abort()
         return link
 
-    async def _greet(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Return when the other side has proved to be the machine whose id it begins with. Raises OSError."""
+    async def _greet(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> str:
+        """Return when the other side has proved to be the machine that it names. Raises OSError.
+
+        Returns its id if it asks for a promise, and "" for a stream.
+        """
         self._handshakes += 1
         try:
             if self._handshakes > HANDSHAKES:
                 raise OSError("too many handshakes")
             async with asyncio.timeout(CONNECT_SECONDS):
-                if not is_machine_id(claimed := (await reader.readexactly(_ID_BYTES)).decode("ascii", "replace")):
-                    raise OSError("no machine id")
-                context = self._identity.make_context((await self._find(claimed))[0], is_server=True)
+                asker, claimed = "", (await reader.readexactly(_ID_BYTES)).decode("ascii", "replace")
+                if claimed == _FOR_PROMISE and self.giver:
+                    asker = (await reader.readexactly(_ID_BYTES)).decode("ascii", "replace")
+                    certificate = self.giver.find_certificate(asker)
+                else:
+                    certificate = (await self._find(claimed))[0].stream_certificate if is_machine_id(claimed) else ""
+                if not certificate:
+                    raise OSError("no machine that is known")
+                context = self._identity.make_context(certificate, is_server=True)
                 writer.write(b"\n")
                 await writer.start_tls(context)
+                return asker
         finally:
             self._handshakes -= 1
 
     async def _take(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with closing(Link(reader, writer)) as link:
             try:
-                await self._greet(reader, writer)
+                asker = await self._greet(reader, writer)
             except (OSError, EOFError) as error:
                 log.debug("refused a stream from %s: %r", writer.get_extra_info("peername"), error)
                 return
-            await self._answer(link)
+            await (self._give_promise(link, self.giver, asker) if asker and self.giver else self._answer(link))
+
+    async def _give_promise(self, link: Link, giver: Giver, asker: str) -> None:
+        with suppress(GoneError, ValueError, OSError):  # the other fleetd reports that it has got no promise
+            wanted = calls.decode_message(_Applications, (await link.receive(CONNECT_SECONDS))[1])
+            await link.send(calls.END, calls.encode_message(_Applications(tuple(giver.promise(asker, wanted.names)))))
+            await link.receive(CONNECT_SECONDS)  # until it closes, as closing here could take the answer back
 
     async def _answer(self, link: Link) -> None:
         with closing(link), suppress(GoneError, ValueError):  # the other fleetd reports a stream that ends like this
