@@ -86,19 +86,9 @@ async def test_silence_is_not_health(socket: Path, monkeypatch: pytest.MonkeyPat
         assert await remote_exec._answer_in_fleetd(HEALTH) == silent
 
 
-@pytest.mark.parametrize(
-    ("line", "folders", "is_answered"),
-    [
-        (b'{"volumes": ["data"], "has_firewall": false}\n', (), True),
-        (b'{"volumes": ["data"], "has_firewall": false}\n', ("/srv",), False),
-        (b'{"volumes": ["data"], "has_firewall": true}\n', (), False),
-        (b'{"error": "broken"}\n', (), False),
-    ],
-)
-async def test_a_preflight_needs_a_process_only_for_folders_firewalls_and_errors(
-    socket: Path, line: bytes, folders: tuple[str, ...], is_answered: bool
-) -> None:
-    request = MachineRequest.of(calls.ListResources(folders), calls.ProbeFirewall("image"))
-    async with await start_supervisor(socket, line):
-        report = await remote_exec._answer_in_fleetd(request)
-    assert (report and report.get(calls.ListResources).volumes) == (("data",) if is_answered else None)
+async def test_fleetd_leaves_the_other_calls_to_the_process(socket: Path) -> None:
+    others = (kind for kind in calls.CALLS.values() if not kind.by_fleetd and kind is not calls.InspectImages)
+    async with await start_supervisor(socket, b'{"volumes": ["data"]}\n'):
+        assert await remote_exec._answer_in_fleetd(MachineRequest.of(calls.ListResources())) is None
+        for kind in others:
+            assert await remote_exec._answer_in_fleetd(MachineRequest.of(object.__new__(kind))) is None, kind

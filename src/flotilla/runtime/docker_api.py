@@ -3,8 +3,9 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Answers the one request that every deployment sends to every machine, which images it has, by docker's socket.
 
-That starts no process, unlike ``node machine-request``, which answers all other requests, and
-this one too where podman is the engine or anything goes wrong here.
+That spares each machine a start of ``node machine-request``, about 0.15 processor seconds, at each ``up`` and each run
+of a git job, also of one that changes nothing. That program answers it where podman is the engine, where anything goes
+wrong here, and when it travels with other calls.
 """
 
 from __future__ import annotations

@@ -31,16 +31,12 @@ from ...common.layout import installed
 from ...common.unit.name import UnitNameError, validate_unit_name
 from ...common.unit.quadlet import restart_command, service_of
 from ...messages.data_calls import ReadPromise
-from ...messages.image_names import kept_name
 from ...messages.machine_calls import (
     Connect,
-    FetchImages,
     IdentifyFirewall,
     InspectImages,
     ListPorts,
-    ListResources,
     ListUnhealthyUnits,
-    ProbeFirewall,
     ReportNetwork,
     decode_report,
     decode_request,
@@ -174,7 +170,10 @@ def read_request(record: Mapping[str, Any]) -> tuple[Request, int]:
 
 
 async def _answer_in_fleetd(request: MachineRequest) -> MachineReport | None:
-    """Return the report on a request that needs no process; None for any other."""
+    """Return the report on a call that is ``by_fleetd``; None for a request to ``node machine-request``.
+
+    Only ``InspectImages`` has both executors: see ``runtime/docker_api.py``.
+    """
     match request.calls:
         case [ReportNetwork()]:
             return MachineReport().with_result(ReportNetwork, await supervisor_client.report())
@@ -184,16 +183,8 @@ async def _answer_in_fleetd(request: MachineRequest) -> MachineReport | None:
             if health := await supervisor_client.read_health():
                 return MachineReport().with_result(ListUnhealthyUnits, health.unhealthy)
             return MachineReport(errors=(supervisor_client.SILENT,))
-        case [ListResources(())] if resources := await supervisor_client.list_resources():
-            return MachineReport().with_result(ListResources, resources)
-        case [ListResources(()), ProbeFirewall()] if not await supervisor_client.may_have_firewall():
-            report = await _answer_in_fleetd(MachineRequest.of(ListResources()))
-            return report and report.with_result(ProbeFirewall, False)
         case [InspectImages(names)] if (images := await docker_api.inspect_images(names)) is not None:
             return MachineReport().with_result(InspectImages, images)
-        case [FetchImages(fetches), InspectImages(names)] if images := await docker_api.inspect_images(names):
-            if all(kept_name(one.name) in images for one in fetches):  # there is nothing to fetch or tag
-                return MachineReport().with_result(FetchImages, 0).with_result(InspectImages, images)
     return None
 
 

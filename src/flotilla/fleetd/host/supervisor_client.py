@@ -16,7 +16,7 @@ from ...common import codec
 from ...common.layout import RUNTIME
 from ...common.network import CONTROL_SOCKET, NetworkReport
 from ...common.unit.faults import NETWORK, Health
-from ...messages.machine_calls import Resources, decode_report, encode_request
+from ...messages.machine_calls import decode_report, encode_request
 from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.overview import Figures
 
@@ -44,33 +44,13 @@ async def _read_answer(reader: asyncio.StreamReader) -> dict[str, object]:
     return answer
 
 
-async def _ask_quickly(action: str) -> dict[str, object]:
-    async with asyncio.timeout(QUICK_SECONDS), _send(CONTROL_SOCKET, action=action) as reader:
-        return await _read_answer(reader)
-
-
-async def list_resources() -> Resources | None:
-    """Return the machine's resources, without folders; None if the supervisor does not tell them at once."""
-    try:
-        return codec.decode(Resources, await _ask_quickly("resources"))
-    except (OSError, ValueError):  # "node machine-request" waits for it, and tells the reason
-        return None
-
-
 async def read_figures() -> Figures:
     """Return the figures of this machine's services; none if the supervisor does not tell them at once."""
     try:
-        return codec.decode(Figures, await _ask_quickly("figures"))
+        async with asyncio.timeout(QUICK_SECONDS), _send(CONTROL_SOCKET, action="figures") as reader:
+            return codec.decode(Figures, await _read_answer(reader))
     except (OSError, ValueError):  # that is a fault, and has a metric of its own
         return Figures()
-
-
-async def may_have_firewall() -> bool:
-    """Return False if the host is known to have no firewall of its own."""
-    try:
-        return (await _ask_quickly("firewall")).get("has_firewall") is not False
-    except (OSError, ValueError):  # "node machine-request" waits for it, and tells the reason
-        return True
 
 
 async def report(path: str = CONTROL_SOCKET) -> NetworkReport:
