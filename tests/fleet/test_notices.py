@@ -261,6 +261,17 @@ async def later(*_arguments: object) -> None:
     """What the parts of a machine call that are not there."""
 
 
+async def test_the_leader_lists_keys_that_expire(tmp_path: Path) -> None:
+    async def list_expiring() -> list[n.Notice]:
+        return [n.Notice("access", "ci", "the access key ci expires")]
+
+    rig = NoticeRig(EtcdServer(), tmp_path, A)
+    rig.notifier = notifier.Notifier(rig.leader, rig.presence, later, rig.login, list_expiring=list_expiring)
+    await rig.lead()
+    await rig.look()
+    assert "the access key ci expires" in rig.login.read_text()
+
+
 async def test_the_command_is_told_once_by_one_machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     clock, works, told = [1000.0], [False], []
 

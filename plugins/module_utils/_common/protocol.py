@@ -18,6 +18,8 @@ PROTOCOL = 3
 OLDEST_UPGRADABLE = 2
 #: In requests about applications and volumes, and in all answers: the sender's :class:`Version`.
 HEADER = "Flotilla-Version"
+#: In answers: a sentence that a command shows its user.
+WARNING_HEADER = "Flotilla-Warning"
 #: In the requests of a git job: the application whose deployer it is, in place of an administrator.
 GIT_JOB_HEADER = "Flotilla-Git-Job"
 #: The file in the group ``JOB-state`` in which a git job notes what it has deployed.

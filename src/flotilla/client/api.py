@@ -11,7 +11,7 @@ import os
 import socket
 import ssl
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from http.client import HTTPException, HTTPResponse
 from typing import Any, NamedTuple
 from urllib.parse import urlencode, urlsplit
@@ -180,9 +180,15 @@ class Answer(NamedTuple):
 
 
 class Client(FleetApi):
-    """Requests to one endpoint. Every method raises :class:`CtlError` when it cannot be done."""
+    """Requests to one endpoint. Every method raises :class:`CtlError` when it cannot be done.
 
-    def __init__(self, endpoint: Endpoint, timeout: float, debug: bool = False) -> None:
+    :param warn: gets the warning that an answer has for the user
+    """
+
+    def __init__(
+        self, endpoint: Endpoint, timeout: float, debug: bool = False, warn: Callable[[str], None] = lambda _text: None
+    ) -> None:
+        self._warn = warn
         self.endpoint = endpoint
         self.timeout = timeout
         self._debug = debug
@@ -233,7 +239,7 @@ class Client(FleetApi):
         self._debug_line(f"{method} {self.endpoint.url} {path}")
         connection = self.endpoint.connection(timeout)
         try:
-            return connection, connection.ask(method, path)
+            return connection, self._take_warning(connection.ask(method, path))
         except (OSError, HTTPException) as exc:
             connection.close()
             raise self.endpoint.explain(exc, timeout) from None
@@ -355,7 +361,7 @@ class Client(FleetApi):
             headers["Content-Type"] = "application/json"
         reused = self._connection.sock is not None
         try:
-            response = self._connection.ask(method, PREFIX + path, raw, headers)
+            response = self._take_warning(self._connection.ask(method, PREFIX + path, raw, headers))
             text = read_body(response)
         except (ConnectionError, HTTPException):
             self._connection.close()
@@ -364,6 +370,11 @@ class Client(FleetApi):
             # The server closed a connection that lay idle: every request here may be sent twice.
             return self._send(method, path, raw)
         return response, text
+
+    def _take_warning(self, response: HTTPResponse) -> HTTPResponse:
+        if warning := response.headers.get(protocol.WARNING_HEADER):
+            self._warn(warning)
+        return response
 
     def _debug_line(self, text: str) -> None:
         if self._debug:

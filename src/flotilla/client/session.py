@@ -60,6 +60,7 @@ class Session:
         self, options: Options, is_of_flotilla: bool = False, headers: Mapping[str, str] | None = None
     ) -> None:
         self._headers = headers or {}
+        self._warnings: set[str] = set()
         self.is_of_flotilla = is_of_flotilla
         """Whether its output is that of ``flotilla``, which speaks of replicas and host names."""
         self.options = options
@@ -94,7 +95,12 @@ class Session:
         if text("access-key"):
             endpoint = self._use_key(endpoint)
         endpoint.headers.update(self._headers)
-        return Client(endpoint, self.options.seconds("request-timeout"), self.options.on("debug"))
+        return Client(endpoint, self.options.seconds("request-timeout"), self.options.on("debug"), self._warn)
+
+    def _warn(self, text: str) -> None:
+        if text not in self._warnings:
+            self._warnings.add(text)
+            err(f"warning: {text}")
 
     def _use_key(self, endpoint: Endpoint) -> Endpoint:
         """Return the endpoint with the access key. Unless the user has named one, the key says where that is."""
@@ -116,7 +122,9 @@ class Session:
 
     def open_another(self) -> closing[Session]:
         """Return a session with the same options and a connection of its own, for another thread."""
-        return closing(Session(self.options, headers=self._headers))
+        another = Session(self.options, headers=self._headers)
+        another._warnings = self._warnings
+        return closing(another)
 
     def mend(self) -> None:
         """For what goes on for long: when the tunnel has ended, the next request opens another one."""

@@ -40,6 +40,7 @@ from ..store.model import Machine
 from ..store.presence import LeaseLost, Presence, booted
 from ..store.services import LEASE_SECONDS, ServiceRegistry
 from . import fence_command
+from .access.expiry import KeyUses
 from .agent.agent import Agent
 from .agent.job_runs import JobRuns
 from .agent.promises import Giver, Holder
@@ -289,8 +290,9 @@ class Daemon:
         login = Path(config.state_directory).parent / "motd"
         command = config.notify_command
         outage = OutageAlarm(command, self.machine.name, state_files) if command and config.etcd_member else None
+        expiring = KeyUses(self.registry.etcd, keys).list_notices
         self.notifier = Notifier(
-            self.leader, self.presence, self.health.look, login, command, config.heartbeat_url, outage
+            self.leader, self.presence, self.health.look, login, command, config.heartbeat_url, outage, expiring
         )
         self.job_runs = JobRuns(self.agent)
         self.services = ServiceRegistry(

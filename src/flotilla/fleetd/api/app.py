@@ -141,6 +141,8 @@ async def _answer(request: web.Request, handler: Handler, guard: Guard) -> tuple
 async def _on_prepare(_request: web.Request, response: web.StreamResponse) -> None:
     response.headers[hdrs.SERVER] = SERVER
     response.headers[protocol.HEADER] = protocol.OURS.text
+    if warning := CONNECTION.get().warning:
+        response.headers[protocol.WARNING_HEADER] = warning
     if response.headers.get(hdrs.CONTENT_TYPE) == "application/octet-stream":
         del response.headers[hdrs.CONTENT_TYPE]  # aiohttp's default for an answer without a body
 

@@ -122,6 +122,8 @@ class Connection(asyncio.Protocol):
         self.resource = self.what = ""
         """What the journal says of the request that is being answered."""
         self.entry = EntryDraft()
+        self.warning = ""
+        """What the answer tells the client's user."""
         self.gone = asyncio.Event()
         """Set when the client is gone; aiohttp tells a handler only when it writes."""
         self._listener = listener
@@ -152,7 +154,7 @@ class Connection(asyncio.Protocol):
     def request(self) -> Iterator[None]:
         """A request has come whole; how long its answer takes is not the client's doing."""
         self.silent_since, self.resource, self.what = math.inf, "unknown", ""
-        self.client, self.entry = self.peer, EntryDraft()
+        self.client, self.entry, self.warning = self.peer, EntryDraft(), ""
         try:
             yield
         finally:

@@ -21,6 +21,7 @@ from ...messages.access_keys import name_key
 from ...plan.access.names import RESERVED_ENDINGS
 from ...store.files import FileStore
 from ..access.audit import Audit
+from ..access.expiry import KeyUses, find_warning
 from ..access.store import AccessStore, InvalidKeyError, find_valid_key
 from .access import NO_CREDENTIALS, NO_TLS, Client, Role, Scope, explain_role, explain_scope, find_rule
 from .answers import ApiError
@@ -74,6 +75,7 @@ class Guard:
     def __init__(self, files: FileStore | None) -> None:
         self._access = AccessStore(files.etcd, files.keys) if files else None
         self._audit = Audit(files.etcd, files.keys) if files else None
+        self._uses = KeyUses(files.etcd, files.keys) if files else None
 
     @property
     def access(self) -> AccessStore:
@@ -112,6 +114,9 @@ class Guard:
             connection.entry.action = "authenticate"
             raise ApiError(401, str(error)) from None
         connection.admit(Client(Role[key.role.upper()], False, key.name, origin, peer.address, False, key.applications))
+        connection.warning = find_warning(key, time.time())
+        if self._uses and not request.path.endswith("/version"):  # which "access add" asks with each new key
+            await self._uses.note(key)
         with self.access.guard(key, connection.abort):
             yield
 

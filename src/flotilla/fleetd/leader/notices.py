@@ -28,7 +28,7 @@ from ...store import model
 from ...store.model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
 from .records import ClusterRecords
 
-KINDS = ("command", "etcd", "job", "machine", "release", "unit")
+KINDS = ("access", "command", "etcd", "job", "machine", "release", "unit")
 
 SOON = 60.0
 LATER = 600.0

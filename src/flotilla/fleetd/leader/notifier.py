@@ -40,6 +40,7 @@ class Notifier:
     :param login: the file that a login shows
     :param command: the path of the file with the command to run, like ``heartbeat`` that with a URL; "" for none
     :param outage: of a member of etcd
+    :param list_expiring: returns the notices of access keys, whose records the leader may not read
     """
 
     def __init__(
@@ -51,8 +52,9 @@ class Notifier:
         command: str = "",
         heartbeat: str = "",
         outage: alarms.OutageAlarm | None = None,
+        list_expiring: Callable[[], Awaitable[list[n.Notice]]] | None = None,
     ) -> None:
-        self._heartbeat, self._outage = heartbeat, outage
+        self._heartbeat, self._outage, self._list_expiring = heartbeat, outage, list_expiring
         self._heartbeat_problem = ""
         self._sending: asyncio.Task[None] | None = None
         self.notices: tuple[n.Notice, ...] = ()
@@ -166,6 +168,7 @@ class Notifier:
             # The leader before told of etcd; this machine's warnings are to say that, too, before his are forgotten.
             await self._look_at_machine()
             self._of_cluster = n.remembered(record.notices, now())
+        expiring = await self._list_expiring() if self._list_expiring else []
         records = self._leader.records
         machines = n.missed(record.machines, records, record.let_go)
         answering = await self._leader.etcd.answering()
@@ -173,6 +176,7 @@ class Notifier:
             *list_certain(records, machines, answering, time.time()),
             *n.list_double_holders(records),
             *n.of_units(records),
+            *expiring,
             *n.of_command(self._presence.machine, self._failures),
             *n.of_heartbeat(self._presence.machine, self._heartbeat_problem),
         ]
