@@ -238,6 +238,7 @@ async def test_a_stop_drains_and_a_restart_does_not(
 @pytest.mark.parametrize("have_stopped", [True, False])
 async def test_a_stop_that_leaves_units_running_fails_and_keeps_the_lease(have_stopped: bool) -> None:
     daemon = AsyncMock(_gives_last_copy=lambda: False)
+    daemon.agent.fence.held.promisers = ()
     daemon.agent.drain.return_value, daemon.agent.local = have_stopped, ["db.service"]
     with nullcontext() if have_stopped else pytest.raises(TimeoutError, match=r"db\.service"):
         await Daemon._shut_down(daemon)

@@ -46,14 +46,15 @@ def send(address: str, method: str = "GET", path: str = "/", host: str = HOST) -
 
 
 @contextlib.contextmanager
-def no_request_fails(lab: Lab, what: str, path: str = "/", pause: float = 0.2) -> Iterator[list[Answer]]:
+def no_request_fails(lab: Lab, what: str, path: str = "/", pause: float = 0.2, but: str = "") -> Iterator[list[Answer]]:
     """Send a GET and a POST to each machine after each pause, without waiting for answers. The list gets these."""
     done, sent, answers = threading.Event(), list[Future[Answer]](), list[Answer]()
+    addresses = [*map(lab.address, lab.others(but))]
     with ThreadPoolExecutor(2000) as pool:
 
         def repeat() -> None:
             while not done.wait(pause):
-                sent.extend(pool.submit(send, one, verb, path) for one in lab.addresses for verb in ("GET", "POST"))
+                sent.extend(pool.submit(send, one, verb, path) for one in addresses for verb in ("GET", "POST"))
 
         sender = pool.submit(repeat)
         try:
@@ -107,6 +108,24 @@ def test_requests_wait_for_a_service_with_a_volume(shop: Application, lab: Lab) 
         assert shop.host("web") != target
     finally:
         lab.fleetctl(f"undrain {target}")
+
+
+def test_a_reboot_moves_the_only_replica_first_and_leaves_no_drain(shop: Application, lab: Lab) -> None:
+    web = app("web", environment={"START_SECONDS": 5})
+    shop.deploy({"web": web}, ours={"web": {"listen": [{"host": HOST}]}})
+    host, started = shop.host("web"), "systemctl show --property=UserspaceTimestampMonotonic"
+    before = lab.on(host, started)
+    with no_request_fails(lab, "a reboot", but=host) as answers:
+        lab.on(host, "systemctl reboot", check=False)
+        wait("the new boot", 100, lambda: lab.on(host, started, check=False) not in ("", before), pause=1)
+    assert max(answer.seconds for answer in answers) < 5, "no request waits for the new replica"
+    assert shop.host("web") != host
+
+    def is_ready() -> bool:
+        states = lab.fleetctl("list-machines --no-legend --fields=state", lab.others(host)[0])
+        return states.split() == ["ready"] * len(lab.hosts)
+
+    wait("the machine to take units again", 60, is_ready, pause=1)
 
 
 def test_requests_wait_through_reloads_of_proxies_and_restarts_of_supervisors(shop: Application, lab: Lab) -> None:

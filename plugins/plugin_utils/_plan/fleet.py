@@ -353,6 +353,8 @@ def _files(
     beside = {
         f"{system}/fleet-certificates.path": "fleet-certificates.path.j2",
         f"{system}/fleet-certificates.service": "fleet-certificates.service.j2",
+        f"{system}/fleet-drain.service": "fleet-drain.service.j2",
+        f"{system}/flotilla_order-.slice.d/fleet-drain.conf": "fleet-drain.conf.j2",
         f"{system}/fleet-shutdown.service": "fleet-shutdown.service.j2",
         f"{system}/apt-daily-upgrade.service.d/flotilla-turn.conf": "apt-daily-upgrade.conf.j2",
         "/etc/needrestart/conf.d/flotilla-fleet.conf": "needrestart.conf.j2",

@@ -62,6 +62,7 @@ from .maintenance import member
 from .maintenance.health import HealthCheck, watch_replicas
 from .maintenance.os_updates import OsUpdates
 from .maintenance.reboot import Members, Rebooter
+from .maintenance.shutdown_drain import ShutdownDrain
 from .maintenance.upgrade_turn import NoTurnError, give_turn, prepare
 from .protection.operations import Operations
 from .releases.images import ImageCopies
@@ -299,6 +300,7 @@ class Daemon:
             self.etcd, keys, self.machine.id, address, min(LEASE_SECONDS, config.machine_ttl)
         )
         self.services.lapsed_at = self.presence.lapsed_at
+        self.shutdown_drain = ShutdownDrain(self.agent, self.presence, self.registry, state_files)
         self._stop = asyncio.Event()
         self._reloading: asyncio.Future[None] | None = None
 
@@ -504,6 +506,7 @@ class Daemon:
             with contextlib.suppress(OSError, subprocess.TimeoutExpired):  # systemd would start no fleetd either
                 await asyncio.to_thread(fence_command.fence_later, seconds, command)
         drain = await self._is_final_stop()
+        await self.shutdown_drain.run()
         if drain and self._gives_last_copy():
             await self.registry.volumes.hand_over(self.machine.id)
         with contextlib.suppress(e.EtcdError):  # the lease ends by itself

@@ -140,7 +140,7 @@ class Machine:
     podman: str = ""
     """The release of podman whose generator makes services of Quadlets here; "": none, or not told."""
     draining: bool = False
-    """Nothing is placed here and what is here goes away; kept apart from the presence record."""
+    """Nothing is placed here and what is here goes away. Only the drain of a shutdown is in the presence record."""
     name: str = ""
     """That of the host."""
     api_address: str = ""
@@ -540,7 +540,7 @@ def decode_etcd_members(key: str, text: bytes | str) -> dict[str, bool]:
 def encode_machine(machine: Machine) -> str:
     always = ("boot_id", "cpus", "id", "ip", "memory", "metadata", "nonce", "protocol", "version")
     if_any = ["booted", "certificates_end", "name", "podman", "faults", "recovering", "warnings", "written", "floating"]
-    if_any += ["stream_certificate", "api_address"]
+    if_any += ["stream_certificate", "api_address", "draining"]
     return _dump({key: getattr(machine, key) for key in always}, **{key: getattr(machine, key) for key in if_any})
 
 
@@ -567,4 +567,5 @@ def decode_machine(key: str, machine_id: str, text: bytes | str) -> Machine:
         protocol=int(_number(key, record, "protocol")),
         stream_certificate=_text(key, record, "stream_certificate"),
         api_address=_text(key, record, "api_address"),
+        draining=record.get("draining") is True,
     )

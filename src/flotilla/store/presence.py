@@ -226,6 +226,10 @@ class Presence:
         """Say which release of podman makes services of Quadlets here, "" for none."""
         self._tell(replace(self.machine, podman=release))
 
+    def tell_draining(self) -> None:
+        """Say that this machine is shutting down, so that its units move."""
+        self._tell(replace(self.machine, draining=True))
+
     def tell_warnings(self, warnings: tuple[str, ...], about: str = "health") -> None:
         """Say what will fail on this machine before long; what was said about something else stays."""
         self._warnings[about] = warnings
