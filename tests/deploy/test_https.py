@@ -4,14 +4,12 @@
 
 """Hosts of a proxy, and their certificates."""
 
-import datetime
 import re
 import typing as t
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as pki
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
+from support.own_certificates import own
 from support.planning import Planned, after, service_plan
 
 from flotilla.common.network import NetworkSettings
@@ -40,22 +38,6 @@ def sections(plan: Planned, *announced: Announcement) -> dict[str, list[str]]:
             lines = parts.setdefault(line.split()[1], [])
         lines.append(line)
     return parts
-
-
-def own(*names: str, days: int = 9, key: t.Any = None) -> dict[str, str]:
-    """A certificate that signs itself, with its key, or with another one."""
-    own_key, pem = pki.new_key()
-    end = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=days)
-    name = x509.Name([])
-    certificate = (
-        x509.CertificateBuilder(name, name, own_key.public_key(), x509.random_serial_number())
-        .not_valid_before(end - datetime.timedelta(days=90))
-        .not_valid_after(end)
-        .add_extension(x509.SubjectAlternativeName([x509.DNSName(name) for name in names]), critical=False)
-        .sign(own_key, hashes.SHA256())
-    )
-    text = certificate.public_bytes(serialization.Encoding.PEM).decode()
-    return {"certificate": text, "key": key or pem.decode()}
 
 
 def test_hosts_share_a_port_and_have_services_of_their_own() -> None:
@@ -134,9 +116,7 @@ def test_certificates_of_hosts_that_come_stay_and_go() -> None:
     later = service_plan([], proxies=[{**proxy, "acme": ACME}], **after(before))
     assert later.plan.release.remove_files == ("shop-tls/goes.pem", "shop-tls/plain.pem")
     assert later.plan.release.remove_files_on_undo == ("shop-tls/comes.pem",)
-    assert [file["name"] for file in later.files] == ["shop-tls/comes.pem", "shop-tls/stays.pem"], (
-        "a replacement is last"
-    )
+    assert [file["name"] for file in later.files] == ["shop-tls/comes.pem"], "a replacement is a step of the release"
 
 
 @pytest.mark.parametrize(

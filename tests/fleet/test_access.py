@@ -59,8 +59,8 @@ def test_one_command_gives_a_key_that_deploys_and_operates(
         "stop",
         "start",
         "down",
-        "volume rm",
     }
+    assert "with the volumes shop_data" in next(one["detail"] for one in entries if one["action"] == "down")
 
 
 def test_no_key_is_made_while_the_api_is_closed(shop: Shop) -> None:

@@ -168,7 +168,6 @@ CALLS: dict[str, tuple[dict[str, Any], list[dict[str, Any]]]] = {
     "measure-fetch": ({"image": "web:1"}, []),
     "report-network": ({}, []),
     "identify-firewall": ({}, []),
-    "list-outdated-units": ({}, []),
     "list-ports": ({"services": [f"{OTHER}-web"]}, []),
     "list-resources": ({}, [{"folders": ["/root"]}]),
     "connect": (

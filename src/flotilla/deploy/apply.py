@@ -20,7 +20,6 @@ from ..messages import releases
 from ..messages.connections import AddressReport
 from ..messages.data_calls import ListBackups
 from ..messages.errors import CtlError
-from ..messages.machine_calls import ListOutdatedUnits
 from ..messages.machine_requests import Image, MachineReport, MachineRequest
 from ..messages.releases import DEPLOYING, MONITORING, Clone, ClusterState, ImagePin, ReleaseStatus
 from ..messages.service_names import name_replica, service_name, short_name
@@ -28,7 +27,7 @@ from ..messages.verdict import Finding, time_text
 from ..plan import network
 from ..plan.data import own_data, share_metadata
 from ..plan.partial import add_dependencies
-from ..plan.release import ReleasePlan, list_served_certificates
+from ..plan.release import ReleasePlan
 from ..plan.render import files
 from ..spec.deployment import Deployment
 from ..spec.request import Deploy, Policy, ReleaseRequest
@@ -38,7 +37,6 @@ from .errors import RefusedError
 from .follow import (
     Observer,
     Until,
-    await_network,
     await_standby,
     check_unlocked,
     check_verdict,
@@ -49,7 +47,6 @@ from .follow import (
 )
 from .image_supply import ImageOptions, ImageSupply, make_inspection
 from .reachability import list_untried, try_addresses
-from .replicas import restart_replica
 from .takeover import taking_over
 
 
@@ -180,14 +177,10 @@ class _Run:
         self._draft, _warnings = application.deployment(ClusterState(releases.Application(self._name)), {})
         self._only = choose_named(self._draft, options.only, options.with_dependencies)
         self._draft = narrow(self._draft, self._only)
-        self._reads_environment = any(service.environment_files for service in self._draft.services)
-        inspect = make_inspection(self._draft)
-        request = MachineRequest.of(inspect, *([ListOutdatedUnits()] if self._reads_environment else []))
-        self._state, reports = cluster.read(self._name, request)
+        self._state, reports = cluster.read(self._name, MachineRequest.of(make_inspection(self._draft)))
         if options.clone:
             self._state = replace(self._state, application=replace(self._state.application, clone=options.clone))
         self._reports: Sequence[MachineReport] = reports
-        self._outdated = self._list_outdated(reports)
         image_options = ImageOptions(options.dry_run, options.pull, options.builder, options.rebuild)
         self._images = ImageSupply(self._draft, cluster, self._state, reports, image_options, observer.note)
         self._other_changes: list[str] = []
@@ -210,20 +203,10 @@ class _Run:
             self._observer.warn(warning)
         self._observer.planned(plan)
         self._note_exited(plan)
-        replaced = list_served_certificates(self._state).intersection(plan.new_files)
-        certificates = [one for one in files.files_of(deploy.deployment) if one.name in replaced] if replaced else []
-        self._other_changes += [f"the certificate {file.name} is replaced" for file in certificates]
         if self._options.dry_run:
-            self._other_changes += [
-                f"{name_replica(self._name, unit)} is restarted for its environment file"
-                for unit, _on in self._outdated
-            ]
             return Outcome(self._state, plan, None, self._other_changes)
-        status = self._release(deploy, plan, has_new_files=bool({*plan.new_files} - replaced))
-        # last, as a certificate has no versions: it is served at once, and the one before is gone
-        self._cluster.store_files(self._name, certificates)
+        status = self._release(deploy, plan)
         check_verdict(self._name, status)
-        self._restart_outdated(plan, status is not None)
         self._require_machines(plan, status is not None)
         if not plan.clone and any(service.standby for service in deploy.deployment.services):
             await_standby(self._cluster, self._name, self._observer.note)
@@ -277,10 +260,10 @@ class _Run:
         check_verdict(self._name, status)
         return Outcome(self._state, plan, status)
 
-    def _release(self, deploy: Deploy, plan: ReleasePlan, has_new_files: bool) -> ReleaseStatus | None:
+    def _release(self, deploy: Deploy, plan: ReleasePlan) -> ReleaseStatus | None:
         """Ask for the release and follow it, unless nothing changes and all is well."""
         state, latest, takeover = self._state, self._state.application.latest, plan.takeover
-        has_new_files = has_new_files or plan.release.secrets != state.release.secrets
+        has_new_files = plan.new_files or plan.release.secrets != state.release.secrets
         is_well = all(unit.up or unit.unplaced for unit in state.own_units) and not state.application.needs_new_verdict
         if not plan.changes and not has_new_files and is_well:
             if latest and latest.has_failed and not latest.seen:
@@ -325,23 +308,6 @@ class _Run:
             if machine.id.startswith(limits.machine_id) and has_metadata(machine.metadata, limits.metadata)
         )
         return sorted(having & answering) or [one for one in fitting if one in answering][:1]
-
-    def _list_outdated(self, reports: Sequence[MachineReport]) -> list[tuple[str, str]]:
-        """Return unit and machine of the application's replicas that are older than an environment file of theirs."""
-        own = {unit.name for unit in self._state.own_units}
-        return [(unit, one.machine) for one in reports for unit in one.get(ListOutdatedUnits) if unit in own]
-
-    def _restart_outdated(self, plan: ReleasePlan, has_released: bool) -> None:
-        """A container reads its environment files when it starts; a change would take effect at some later restart."""
-        if self._outdated and has_released:
-            reports = self._cluster.ask(MachineRequest.of(ListOutdatedUnits()))
-            self._outdated = self._list_outdated(reports)
-        for unit, machine in sorted(self._outdated):
-            self._observer.note(f"Restarting {name_replica(self._name, unit)}, as an environment file has changed")
-            restart_replica(self._cluster, self._name, unit, machine, plan.release)
-            self._other_changes.append(f"{name_replica(self._name, unit)} is restarted for its environment file")
-        if self._outdated:
-            await_network(self._cluster, self._name)
 
     def _require_machines(self, plan: ReleasePlan, has_released: bool) -> None:
         """Raise CtlError if units that were waiting for a machine still are. All others have the new version."""

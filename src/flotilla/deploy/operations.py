@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from ..client.applications import Cluster
@@ -63,9 +63,16 @@ def _carry_out(
     return Outcome(state, plan, status)
 
 
-def remove(cluster: Cluster, state: ClusterState, options: Options, observer: Observer) -> Outcome:
-    """Remove an application's units, files and history; its volumes stay. Raises CtlError."""
-    request = replace(options.make_request(state), remove=True)
+def remove(
+    cluster: Cluster,
+    state: ClusterState,
+    options: Options,
+    observer: Observer,
+    volumes: Mapping[str, Sequence[str]] | None = None,
+) -> Outcome:
+    """Remove an application's units, files and history, and of its volumes these on each machine. Raises CtlError."""
+    going = {machine: tuple(names) for machine, names in (volumes or {}).items()}
+    request = replace(options.make_request(state), remove=True, remove_volumes=going)
     return _carry_out(cluster, state, request, replace(options, wait=Until.END), observer)
 
 
@@ -147,7 +154,10 @@ def volumes_of(cluster: Cluster, state: ClusterState) -> dict[str, list[str]]:
     own = [one.volume for one in cluster.volume_statuses() if one.volume.application == state.application.name]
     keys = {one.key for one in own if "/" not in one.name}
     if not state.application.clone:
-        shared |= described(state).external
+        # there is no description after a first release that was rolled back, or a removal that has left volumes
+        shared |= (Deployment.from_json(state.release.description) or Deployment("")).external
+        shared.update(state.application.external)
+        keys.update((machine, name) for machine, names in state.release.remove_volumes.items() for name in names)
         keys |= _find_on_machines(cluster, state) if state.release.volumes else set()
     found: dict[str, list[str]] = {}
     for machine, name in sorted(key for key in keys if key[1] not in shared):

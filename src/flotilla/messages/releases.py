@@ -134,6 +134,9 @@ class Release:
     :ivar undoes_network: whether a rollback has to bring that back, even if ``undo`` has no unit
     :ivar seed: for the first release of a clone, the volumes to fill before any unit starts
     :ivar secrets: for each service or other user of the cluster's secrets, the version of each that it has
+    :ivar certificates: names of files with certificates that replace served ones when its replicas are up
+    :ivar restarts: replicas that stay as they are, but were started before one of their environment files changed
+    :ivar remove_volumes: for a removal, by the id of each machine, the volumes and copies that go after the units
     """
 
     units: tuple[ReleaseUnit, ...] = ()
@@ -158,6 +161,9 @@ class Release:
     undoes_network: bool = False
     seed: RestorePlan = field(default=RestorePlan())
     secrets: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    certificates: tuple[str, ...] = ()
+    restarts: tuple[str, ...] = ()
+    remove_volumes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
     @property
     def removed_units(self) -> set[str]:
@@ -304,6 +310,7 @@ class Application:
 
     :ivar revision: that of its record in etcd, or 0
     :ivar since: by the name of each service, since when it has had that; another application may have had it before
+    :ivar external: the volumes that its latest description calls external, also if that was rolled back
     """
 
     name: str
@@ -311,6 +318,7 @@ class Application:
     revision: int = 0
     clone: Clone | None = None
     since: Mapping[str, int] = field(default_factory=dict, compare=False)
+    external: tuple[str, ...] = ()
 
     @property
     def expires(self) -> int:

@@ -63,6 +63,8 @@ def validate_request(application: str, request: ReleaseRequest, now: float) -> l
     errors = [] if request.token else ["token is empty: give a text that no other request has"]
     if sum(map(bool, (request.deploy, request.roll_back, request.scale, request.remove, request.apply_secrets))) != 1:
         errors.append("give exactly one of deploy, roll_back, scale, apply_secrets and remove")
+    if request.remove_volumes and not request.remove:
+        errors.append("remove_volumes is for the end of an application: give remove too")
     errors += [
         f"{name} is {text[:40]!r}: give one line of at most {_TEXT_MAX} characters"
         for name, text in (("token", request.token), ("author", request.author), ("commit", request.commit))
@@ -166,7 +168,7 @@ def plan_request(request: ReleaseRequest, known: Known) -> ReleasePlan:
     Raises VersionError if a later version has stored the application's description.
     """
     if request.remove:
-        return plan_removal(known.state, request.policy)
+        return plan_removal(known.state, request.policy, request.remove_volumes)
     known = replace(known, state=ownership.reserve_networks(known.state, known.pending))
     try:
         if request.deploy:

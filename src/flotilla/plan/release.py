@@ -258,6 +258,8 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
         unplaced=tuple(name for name, unit in stored.items() if unit.unplaced and name in wanted),
         migrations=tuple(unit.name for unit in changed if _is_migration(unit)),
         seed=RestorePlan(),
+        certificates=(),
+        restarts=(),
         remove_files=(),
         remove_files_on_undo=(),
     )
@@ -297,7 +299,7 @@ def _with_certificates(release: Release, deployment: Deployment, state: ClusterS
     )
 
 
-def _choose_monitor(policy: Policy, changed: Iterable[Service]) -> int:
+def choose_monitor(policy: Policy, changed: Iterable[Service]) -> int:
     """Return the seconds for which a release of these services is watched."""
     return max((policy.monitor if one.monitor is None else one.monitor for one in changed), default=0)
 
@@ -311,7 +313,7 @@ def _with_watch(plan: ReleasePlan, services: Sequence[Service], state: ClusterSt
     if not watched:
         failing = [unit for unit in state.own_units if any(one.keeps_failing for one in unit.replicas)]
         watched, replaced = {unit.service for unit in failing}, tuple(unit.name for unit in failing)
-    monitor = _choose_monitor(policy, [one for one in services if one.name in watched])
+    monitor = choose_monitor(policy, [one for one in services if one.name in watched])
     return replace(plan, release=replace(plan.release, monitor=monitor, replaced=replaced))
 
 
@@ -415,9 +417,11 @@ def _own_volumes(deployment: Deployment) -> set[str]:
     return {name for name in names_of_volumes if "/" not in name} - deployment.external
 
 
-def plan_removal(state: ClusterState, policy: Policy) -> ReleasePlan:
-    """Plan the end of an application. Its volumes stay."""
-    return plan_units(Release(timeout=policy.timeout, removes=True), state, rollback=False)
+def plan_removal(state: ClusterState, policy: Policy, volumes: Mapping[str, tuple[str, ...]]) -> ReleasePlan:
+    """Plan the end of an application. Its volumes stay, but for these on each machine."""
+    plan = plan_units(Release(timeout=policy.timeout, removes=True, remove_volumes=volumes), state, rollback=False)
+    # only a release with changes keeps the next one out, which might use the volumes
+    return replace(plan, changes=(Change("volumes", REMOVE),)) if volumes and not plan.changes else plan
 
 
 def plan_rollback(target: Release, state: ClusterState) -> ReleasePlan:
@@ -505,7 +509,7 @@ def plan_secrets(deployment: Deployment, known: Known, policy: Policy) -> Releas
     )
     plan = plan_units(base, state, policy.rollback)
     changed = [one for one in deployment.services if one.name in {change.service for change in plan.changes}]
-    release = replace(plan.release, monitor=_choose_monitor(policy, changed))
+    release = replace(plan.release, monitor=choose_monitor(policy, changed))
     return replace(plan, release=release, specs=specs, new_files=known.new_files)
 
 

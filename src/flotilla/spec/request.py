@@ -73,6 +73,7 @@ class ReleaseRequest:
     :ivar token: chosen by the client, so that a request that is sent twice makes one release
     :ivar scale: numbers of replicas, by the names of services
     :ivar apply_secrets: whether to give the current release's services the present values of their secrets
+    :ivar remove_volumes: with ``remove``, the names of the volumes and copies that go too, by the ids of their machines
     """
 
     base: tuple[int, ...]
@@ -85,3 +86,4 @@ class ReleaseRequest:
     scale: Mapping[str, int] = field(default_factory=dict)
     remove: bool = False
     apply_secrets: bool = False
+    remove_volumes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)

@@ -156,22 +156,8 @@ def down_command(context: Context) -> int:
     volumes = operations.volumes_of(context.cluster, state) if takes_volumes else {}
     if volumes:
         _confirm(context, volumes)
-    _release(context, lambda observer: operations.remove(context.cluster, state, _options(context), observer))
-    if context.arguments.dry_run:
-        return 0
-    errors, keys = [], [(machine, name) for machine, names in volumes.items() for name in names]
-    if state.application.clone:  # the cluster has removed them, unless it could not
-        keys = [one.volume.key for one in context.cluster.volume_statuses() if one.volume.key in keys]
-    for machine, name in keys:
-        try:
-            context.cluster.remove_volume(machine, name)
-        except CtlError as error:
-            errors.append(str(error))
-    if errors:
-        raise CtlError(
-            f"{context.name} is removed, but volumes are left; use 'flotilla volume rm': {'; '.join(errors)}"
-        )
-    if not context.as_json:
+    _release(context, lambda observer: operations.remove(context.cluster, state, _options(context), observer, volumes))
+    if not (context.as_json or context.arguments.dry_run):
         kept = "; its volumes stay" if state.release.volumes and not takes_volumes else ""
         out(
             f"{context.name} is removed{kept}."

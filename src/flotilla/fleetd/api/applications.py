@@ -42,14 +42,12 @@ from ...messages.releases import (
     Application,
     ApplicationList,
     ClusterState,
-    certificates_group,
 )
 from ...messages.secrets import find_placeholders
 from ...plan.access.authorization import list_held, require_grants
 from ...plan.access.names import Names
 from ...plan.access.needs import list_needs
 from ...plan.errors import PlanError
-from ...plan.release import list_served_certificates
 from ...plan.render.files import fill_backup_file, name_backup_file, read_backup_file
 from ...spec.deployment import Deployment
 from ...spec.request import REQUEST_MAX, ReleaseRequest
@@ -59,9 +57,9 @@ from ..releases import history
 from ..releases.admission import Admission, Rights
 from ..releases.secrets import SecretStore
 from ..releases.store import ConflictError, MixedVersionsError, ReleaseStore
-from .access import Role
+from .access import Role, explain_scope
 from .answers import ApiError, json_answer
-from .bodies import decode_body, json_body, read_large_record, record_answer
+from .bodies import check_volume, decode_body, json_body, read_large_record, record_answer
 from .connections import CONNECTION
 from .guard import Guard, get_client, require_admin
 from .handlers import BODY_MAX
@@ -114,7 +112,10 @@ def _describe_request(wanted: ReleaseRequest) -> tuple[str, str]:
         return "up", ", ".join(filter(None, (clone, wanted.commit and f"commit {wanted.commit[:8]}")))
     if wanted.scale:
         return "scale", " ".join(f"{name}={count}" for name, count in wanted.scale.items())
-    return "rollback" if wanted.roll_back else "down" if wanted.remove else "secret", ""
+    if wanted.remove:
+        volumes = sorted({name for names in wanted.remove_volumes.values() for name in names})
+        return "down", f"with the volumes {' '.join(volumes)}" if volumes else ""
+    return "rollback" if wanted.roll_back else "secret", ""
 
 
 def _changes(call: Call[Any]) -> bool:
@@ -122,6 +123,20 @@ def _changes(call: Call[Any]) -> bool:
     if call.__module__ == volume_calls.__name__:
         return not isinstance(call, volume_calls.InspectVolume)
     return isinstance(call, (*_OF_CONTAINERS, *_OF_DATA))
+
+
+async def require_volume_owner(registry: Registry, machine: str, name: str) -> str:
+    """Return the application of a volume, or "". Raises ApiError unless the client may remove it."""
+    volumes = (one.volume for one in await registry.volumes.statuses())
+    # the copy of a project's files has no record, and its name has the application's before the last "_"
+    unrecorded = name.rpartition("_")[0] if "/" not in name else ""
+    owner = next((one.application for one in volumes if one.key == (machine, name)), None)
+    if owner is None and unrecorded and not get_client().sees_all:
+        report = await registry.ask(machine, MachineRequest.of(ListResources()))
+        owner = unrecorded if name not in report.get(ListResources).volumes and not report.failure else ""
+    if not get_client().sees(owner or ""):
+        raise ApiError(403, explain_scope(get_client(), f"the volume {name}"))
+    return owner or ""
 
 
 class Applications:
@@ -181,13 +196,13 @@ class Applications:
         return record_answer(await self.store.wait(read_name(request), is_news, WAIT_SECONDS))
 
     async def put_files(self, request: web.Request) -> web.Response:
-        """Store files of an application that are needed apart from a release: backup settings, and certificates."""
+        """Store files of an application that are needed apart from a release: the settings of backups."""
         name, body = read_name(request), await json_body(request)
         CONNECTION.get().entry.action = "store files"
         try:
             for one in body["files"]:
                 file = File(str(one["name"]), base64.b64decode(one["content"], validate=True), str(one["mode"]))
-                if file.name.partition("/")[0] not in (name, certificates_group(name)) or is_versioned(file.name):
+                if file.name.partition("/")[0] != name or is_versioned(file.name):
                     raise FileError(f"{quote(file.name)} is not a file of {name}: give {name}/NAME, without a version")
                 if file.name == name_backup_file(name) and find_placeholders(text := file.content.decode()):
                     values = (await SecretStore(self.store.files).read(name))[0].values
@@ -207,7 +222,7 @@ class Applications:
         if file.name == name_backup_file(name):
             described = Deployment(name, backup=read_backup_file(name, file.content.decode()))
             require_grants(name, list_needs(described, Names(state)), held)
-        elif file.name not in list_served_certificates(state):
+        else:
             require_admin(f"storing the file {file.name}")
 
     async def _read_rights(self) -> Rights:
@@ -241,6 +256,9 @@ class Applications:
     async def post_release(self, request: web.Request) -> web.Response:
         name = read_name(request)
         async with self._receive(request) as wanted:
+            for machine, volume in ((at, one) for at, names in wanted.remove_volumes.items() for one in names):
+                check_volume(machine, volume)
+                await require_volume_owner(self._registry, machine, volume)
             history = await self._admission.release(name, wanted, await self._read_rights())
         entry = CONNECTION.get().entry
         entry.detail = ", ".join(filter(None, (f"release {history.base[0]}", entry.detail)))

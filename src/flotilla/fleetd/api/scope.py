@@ -120,7 +120,7 @@ class MachineScope:
                 yield from [f"the file {settings}"] * (not is_own)
             case calls.MeasureFetch() | calls.ReportNetwork() | calls.IdentifyFirewall():
                 pass
-            case calls.ListOutdatedUnits() | calls.ListPorts():
+            case calls.ListPorts():
                 pass
             case _:
                 yield "machines"
@@ -135,12 +135,10 @@ class MachineScope:
     def confine_report(self, report: MachineReport, volumes: Collection[str] = ()) -> MachineReport:
         """Return a report without what is of other applications. ``volumes`` are more that the client may know of."""
         state, sees, reachable = self._state, self._client.sees, self._list_reachable()
-        units = {one.name for one in state.units if sees(one.application)}
         known = {*volumes, *(one.name for one in state.volumes if sees(one.application))}
         known.update(name for release in self._releases for name in release.volumes)
         found, network = report.get(calls.ListResources), report.get(calls.ReportNetwork)
         confined = {
-            calls.ListOutdatedUnits.name: tuple(one for one in report.get(calls.ListOutdatedUnits) if one in units),
             calls.ListPorts.name: {name: one for name, one in report.get(calls.ListPorts).items() if name in reachable},
             calls.ListResources.name: calls.Resources(
                 found.missing_programs,

@@ -16,17 +16,14 @@ from typing import TypeVar
 from aiohttp import web
 
 from ...common.unit.name import APPLICATION_NAME, quote
-from ...messages.machine_calls import ListResources
-from ...messages.machine_requests import MachineRequest
 from ...messages.protection import RESTORE, UPLOAD, VERIFY, VOLUME, OperationRequest
 from ...messages.volumes import BACKUP, STANDBY, MoveRequest, Volume, VolumeList, VolumeStatus
 from ...plan.render.files import name_backup_file
 from ..data.users import RefusedError
 from ..data.work import WorkError
 from ..protection.requests import Requests
-from .access import explain_scope
 from .answers import ApiError
-from .applications import WAIT_SECONDS, read_number
+from .applications import WAIT_SECONDS, read_number, require_volume_owner
 from .bodies import check_volume, record_answer, record_body
 from .connections import CONNECTION
 from .guard import get_client, require_access, require_admin
@@ -91,19 +88,6 @@ class Volumes:
             one for one in await self._registry.volumes.statuses() if get_client().sees(one.volume.application)
         )
 
-    async def _require_owner(self, machine: str, name: str) -> str:
-        """Return the application of a volume, or "". Raises ApiError unless the client may remove it."""
-        volumes = (one.volume for one in await self._registry.volumes.statuses())
-        # the copy of a project's files has no record, and its name has the application's before the last "_"
-        unrecorded = name.rpartition("_")[0] if "/" not in name else ""
-        owner = next((one.application for one in volumes if one.key == (machine, name)), None)
-        if owner is None and unrecorded and not get_client().sees_all:
-            report = await self._registry.ask(machine, MachineRequest.of(ListResources()))
-            owner = unrecorded if name not in report.get(ListResources).volumes and not report.failure else ""
-        if not get_client().sees(owner or ""):
-            raise ApiError(403, explain_scope(get_client(), f"the volume {name}"))
-        return owner or ""
-
     async def put(self, request: web.Request) -> web.Response:
         """Make the record of data that a client has brought to a machine."""
         volume = await record_body(request, Volume)
@@ -114,7 +98,7 @@ class Volumes:
     async def delete(self, request: web.Request) -> web.Response:
         entry, (machine, name) = CONNECTION.get().entry, _queried(request)
         entry.action, entry.detail = "volume rm", f"{name} on machine {machine[:8]}"
-        entry.application = await self._require_owner(machine, name)
+        entry.application = await require_volume_owner(self._registry, machine, name)
         await _unless_refused(self._registry.volumes.remove(machine, name))
         return web.Response(status=204)
 

@@ -19,11 +19,11 @@ from typing import NamedTuple
 from ...common import protocol
 from ...messages.access import AccessList
 from ...messages.image_names import find_builder, format_kept_name, is_kept_name, kept_name
-from ...messages.machine_calls import InspectImages, ListResources
+from ...messages.machine_calls import InspectImages, ListOutdatedUnits, ListResources
 from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.protection import RestorePlan
 from ...messages.releases import ACTIVE, DEPLOYED, FAILED, Application, ClusterState, ImagePin, ReleaseStatus
-from ...plan import backups, clones, partial, planner, rollback, secrets
+from ...plan import backups, clones, partial, planner, rollback, secrets, steps
 from ...plan.access.authorization import Permit, require_grants
 from ...plan.access.needs import Need
 from ...plan.errors import PlanError
@@ -150,9 +150,9 @@ class Admission:
             raise PlanError(f"docker compose still has its containers on {plan.takeover.host}: deploy again")
         if request.deploy and request.deploy.clone:
             await self._read_secrets(application.name, request.deploy, prepared.known.secrets, dry_run=False)
-        # the client stores a certificate that replaces another when the release is up
         new = {*plan.new_files} - list_served_certificates(view.state)
-        for file in (*(one for one in prepared.files if one.name in new), *plan.specs):
+        staged = steps.stage_certificates(prepared.files, replace(prepared.known, new_files=plan.new_files))
+        for file in (*(one for one in prepared.files if one.name in new), *staged, *plan.specs):
             await self._put(file, dry_run=False)
         status = ReleaseStatus(
             token=request.token,
@@ -243,7 +243,20 @@ class Admission:
             assert request.deploy is not None
             await asyncio.to_thread(permit.check_volumes, request.deploy.deployment, reports)
             plan = await asyncio.to_thread(planner.plan_request, request, replace(known, reports=reports))
-        return plan
+        return plan if plan.refusals else await self._add_steps(plan, prepared, known)
+
+    async def _add_steps(self, plan: ReleasePlan, prepared: Prepared, known: Known) -> ReleasePlan:
+        staged = [(await self._put(file, dry_run=True))[0] for file in steps.stage_certificates(prepared.files, known)]
+        plan, request = steps.add_certificates(plan, staged), prepared.request
+        services = request.deploy.deployment.services if request.deploy else ()
+        reading = {one.name for one in services if one.environment_files} - {one.name for one in known.staying}
+        units = (unit for unit in known.state.own_units if unit.service in reading)
+        if not (machines := sorted({replica.machine for unit in units for replica in unit.replicas})):
+            return plan
+        question = MachineRequest.of(ListOutdatedUnits(), machines=machines)
+        reports = await self._ask(known.state.application.name, request, question)
+        outdated = {name for report in reports for name in report.get(ListOutdatedUnits)}
+        return steps.add_restarts(plan, outdated, known, request.policy)
 
     async def _read_source(self, known: Known, name: str, records: ClusterRecords, copy: RestorePlan | None) -> Known:
         """Return what is known, with the source of a new clone and its copy."""

@@ -30,7 +30,7 @@ from ...common.unit.actions import (
     steps,
 )
 from ...common.unit.claim import Claims
-from ...messages.machine_calls import ReportNetwork
+from ...messages.machine_calls import ListOutdatedUnits, ReportNetwork
 from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.releases import (
     DEPLOYED,
@@ -49,6 +49,7 @@ from ...messages.releases import (
 from ...messages.service_names import name_replica, with_replica_names
 from ...plan.render.replica import START_SECONDS
 from ...plan.secrets import Mask
+from ...plan.steps import name_served
 from ...runtime.link import Link, MachineCall
 from ...runtime.tasks import cancel_and_wait
 from ...spec.deployment import Deployment
@@ -56,6 +57,8 @@ from ...store.files import FileError, name_secrets_file
 from ...store.model import LAUNCHED, JobState, RecordError, Target, Unit, encode_record, encode_target, encode_unit
 from ..cluster.remote_exec import Answer, Request, ask_machine
 from ..data.migrations import has_stopped_service, list_pending
+from ..data.users import RefusedError
+from ..data.volume_store import VolumeStore
 from ..data.work import Worker, WorkError, read_current
 from ..leader.loop import LeaderLoop
 from . import clones, history, transition
@@ -191,10 +194,14 @@ class Phase:
             await self._update(answered=await self._make_watch(release).list_answering())
         if error := await self._seed(release):
             await self._end(ROLLING_BACK, message=f"The clone has not got its data: {error}")
-        elif failure := await self._converge(release, release.units, release.undo_network, release.network):
+        elif failure := (
+            await self._converge(release, release.units, release.undo_network, release.network)
+            or await self._restart_outdated(release)
+            or await self._serve_certificates(release)
+        ):
             await self._fail(release, failure)
         elif release.removes:
-            await self._remove()
+            await self._remove(release)
         elif release.monitor and (release.replaced or release.created):
             await self._end(MONITORING)
         else:
@@ -208,6 +215,36 @@ class Phase:
         except WorkError as error:
             return str(error)
         return ""
+
+    async def _restart_outdated(self, release: Release) -> Failure | None:
+        """Restart one replica at a time that is older than an environment file of it. An earlier leader may have."""
+        if not release.restarts:
+            return None
+        places = sorted((name, machine) for machine, name in self._leader.records.states if name in release.restarts)
+        reports = await self._ask({machine for _name, machine in places}, MachineRequest.of(ListOutdatedUnits()))
+        services = (Deployment.from_json(release.description) or Deployment("")).services
+        seconds = release.timeout + max((one.drain_timeout + one.stop_timeout for one in services), default=0)
+        for name, machine in places:
+            if reports[machine].failure or name in reports[machine].get(ListOutdatedUnits):
+                step = self._actions([unit for unit in release.units if unit.name == name])
+                failure = await self._start_again(machine, name, seconds)
+                if failure := failure or await self._wait(release, step, (), {unit.name for unit in release.units}):
+                    return failure
+                # all machines lead to it before the next one stops
+                await self._ask(self._leader.records.presence, MachineRequest.of(ReportNetwork()))
+        return None
+
+    async def _serve_certificates(self, release: Release) -> Failure | None:
+        """Replace certificates. This comes last, as they have no versions: the one before is gone."""
+        files = self._store.files
+        try:
+            served = [replace(file, name=name_served(file.name)) for file in await files.read(release.certificates)]
+            writes = [e.op_put(files.keys.file(file.name), files.cipher.seal(file)) for file in served]
+        except FileError as error:
+            return Failure(f"A certificate cannot be replaced: {error}")
+        for start in range(0, len(writes), WRITE_UNITS):
+            await self._guarded(writes[start : start + WRITE_UNITS])
+        return None
 
     async def _monitor(self, release: Release) -> None:
         watch = self._make_watch(release)
@@ -248,11 +285,26 @@ class Phase:
         removals = (e.op_delete(self._store.keys.file(name)) for name in release.remove_files)
         await self._end(DEPLOYED, removals, **self._judge(release, evidence))
 
-    async def _remove(self) -> None:
+    async def _remove_volumes(self, release: Release) -> list[str]:
+        """Remove the volumes that go with an application, and return why some are left."""
+        store, errors = VolumeStore(self._store.etcd, self._store.keys, self._worker.ask), []
+        for machine, name in sorted((at, name) for at, names in release.remove_volumes.items() for name in names):
+            await self._guarded([])  # no data go for a release that was cancelled, or by a former leader
+            try:
+                await store.remove(machine, name)
+            except (RefusedError, WorkError) as error:
+                errors.append(str(error))
+        return errors
+
+    async def _remove(self, release: Release) -> None:
         """End an application whose units are gone."""
         keys = self._store.keys
         if self._application.clone:
             await clones.remove_data(self._worker, self._name)
+        if errors := await self._remove_volumes(release):
+            text = f"Its services are gone, but volumes are left: {'; '.join(errors[:3])}; then run 'down -v' again"
+            await self._end(FAILED, message=text)
+            return
         # The history goes last: a client takes that for the end, and a next leader would find the files by it.
         self.is_ending = True
         empty = e.op_put(keys.release(self._name, self._status.number), '{"removes":true}')
@@ -333,7 +385,7 @@ class Phase:
         return None
 
     async def _start_again(self, machine: str, name: str, seconds: float) -> Failure | None:
-        """Start a replica that systemd has given up, as ``docker compose up`` does."""
+        """Restart a replica, such as one that systemd has given up, as ``docker compose up`` does."""
         before, request = self._leader.records.states.get((machine, name)), Request("restart", name)
         with suppress(e.EtcdError, TimeoutError):  # the wait that follows reports a replica that is still down
             async with asyncio.timeout(seconds):

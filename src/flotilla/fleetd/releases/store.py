@@ -25,6 +25,7 @@ from ...messages.releases import (
     certificates_group,
 )
 from ...messages.volumes import Volume
+from ...spec.deployment import Deployment
 from ...store.files import FileStore, is_versioned
 from ...store.model import decode_all, decode_record, encode_record
 from ..data.volume_store import merge_record, record_volumes
@@ -187,7 +188,9 @@ class ReleaseStore:
         new = history.with_new_release(application, replace(status, created=int(time.time()), monitor=release.monitor))
         had = {one.service: application.since.get(one.service, 0) for one in view.state.own_units}
         since = {one.service: had.get(one.service, new.releases[-1].created) for one in release.units}
-        new = replace(new, clone=clone or new.clone, since=since)
+        described = Deployment.from_json(release.description)
+        external = tuple(sorted(described.external)) if described else new.external
+        new = replace(new, clone=clone or new.clone, since=since, external=external)
         writes = self._release_writes(application, new, release)
         # A rollback removes its release, which no guard sees; it has written the network before.
         guards = [e.if_unchanged_since(self.keys.all(kind), view.revision) for kind in ("release", "network")]
