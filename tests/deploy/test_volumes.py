@@ -12,7 +12,7 @@ import pytest
 from support.planning import Planned, StillCluster, plan_sources, report, service_plan
 
 from flotilla.deploy.sources import Sources
-from flotilla.messages.machine_calls import ListResources, RemoveContainers, StopContainers
+from flotilla.messages.machine_calls import ListResources, StopContainers
 from flotilla.messages.machine_requests import ForeignContainer, Listener
 from flotilla.messages.volumes import Volume
 from flotilla.plan.release import plan_rollback
@@ -208,15 +208,14 @@ def adoption(adopt: bool, **cluster: Any) -> Planned:
     return plan_sources(Sources("shop", services=[service]), still, policy=Policy(adopt=adopt))
 
 
-def test_a_takeover_stops_copies_and_only_then_removes() -> None:
+def test_a_takeover_stops_and_only_then_copies() -> None:
     assert "--adopt" in adoption(adopt=False).errors[0]
     plan = adoption(adopt=True)
     assert (plan.errors, {one.machine for one in plan.plan.volumes}) == ([], {"two"})
-    first, last = (one for one in plan.cluster.requests if one.machines == ("two",))
+    (first,) = (one for one in plan.cluster.requests if one.machines == ("two",))
     stop, copy = first.calls
     assert stop == StopContainers(("shop-db-1",))
     assert copy.sources == {"shop_rows": "/opt/rows"}
-    assert last.calls == (RemoveContainers(("shop-db-1",)),)
 
 
 def test_a_takeover_uses_no_copy_of_an_earlier_try_and_is_not_skipped_in_silence() -> None:

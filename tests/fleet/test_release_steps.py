@@ -19,7 +19,16 @@ from flotilla.deploy.apply import Options, apply
 from flotilla.deploy.errors import ReleaseFailedError
 from flotilla.deploy.follow import Observer
 from flotilla.deploy.sources import Sources
-from flotilla.messages.machine_calls import ListOutdatedUnits, RemoveVolume
+from flotilla.messages.machine_calls import (
+    ListOutdatedUnits,
+    ListResources,
+    RemoveContainers,
+    RemoveVolume,
+    Resources,
+    RestoreContainers,
+    StopContainers,
+)
+from flotilla.messages.machine_requests import ForeignContainer
 from flotilla.spec.request import Policy
 
 DB = "db: {image: db, volumes: ['data:/data']}"
@@ -141,3 +150,40 @@ def test_a_deployer_takes_no_volume_of_another_application_along(shop: Shop, key
     request["remove_volumes"] = {shop.cluster.machines[1].id: ["shop_data"]}
     status, said = keys.send(keys.add("ci", "deploy", "blog"), "POST", "/applications/blog/releases", request)
     assert (status, "the volume shop_data" in said, shop.cluster.volumes["b"]) == (403, True, {"shop_data"})
+
+
+@pytest.mark.parametrize("ending", ["deployed", "rolled-back", "followed"])
+def test_the_cluster_ends_a_takeover_without_its_client(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch, ending: str
+) -> None:
+    calls, usual = [], shop.cluster._answer
+
+    def answer(letter: str, call, report):
+        if isinstance(call, StopContainers | RemoveContainers | RestoreContainers):
+            calls.append(call)
+        if isinstance(call, ListResources) and letter == "b":
+            old = ForeignContainer("shop-db-1", (), "shop", "db", not calls, {"/data": "/opt/data"})
+            if calls:
+                shop.cluster.volumes["b"].add("shop_data")  # the copy
+            return report.with_result(ListResources, Resources((), (*shop.cluster.volumes["b"],), containers=(old,)))
+        return usual(letter, call, report)
+
+    monkeypatch.setattr(shop.cluster, "_answer", answer)
+    shop.write(1, DB, monitor=20)
+    if ending == "rolled-back":
+        shop.cluster.fail("web:1")
+    with monkeypatch.context() as patch:
+        leave_after_submission(patch)
+        assert shop("up", "--adopt")[0] == 130
+    if ending == "rolled-back":
+        shop.cluster.until("rolled-back")
+        assert shop.cluster.history().latest.message.endswith("containers on core-b run as before")
+        assert (calls[1:], shop.cluster.volumes["b"]) == ([RestoreContainers(("shop-db-1",), ("shop-db-1",))], set())
+        return
+    if ending == "followed":  # the rollback of a later release brings nothing back
+        shop.cluster.until("monitoring")
+        shop.cluster.fail("web:2")
+        shop.write(2, DB)
+        shop.refused("up")
+    shop.cluster.until("deployed", *(["rolled-back"] if ending == "followed" else []))
+    assert (calls[1:], shop.cluster.volumes["b"]) == ([RemoveContainers(("shop-db-1",))], {"shop_data"})

@@ -275,12 +275,11 @@ class _Run:
         self._check_backups(deploy.deployment, plan)
         if takeover:
             self._observer.note(f"Stopping docker compose's containers on {takeover.host}, and copying their data")
-            deploy = replace(deploy, taken_over_on=takeover.machine)
+            deploy = replace(deploy, taken_over=takeover)
         request = replace(self._request, deploy=deploy, commit=self._request.commit or self._application.commit())
         with taking_over(self._cluster, takeover) if takeover else contextlib.nullcontext():
             history, number = submit(self._cluster, self._name, request)
-            # the old containers can come back only until they are removed
-            return follow(self._cluster, history, number, self._observer, Until.END if takeover else self._options.wait)
+        return follow(self._cluster, history, number, self._observer, self._options.wait)
 
     def _check_backups(self, deployment: Deployment, plan: ReleasePlan) -> None:
         """Have the machines of the data open a repository whose settings are new. Raises RefusedError."""

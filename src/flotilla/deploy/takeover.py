@@ -16,12 +16,11 @@ from typing import Any
 
 from ..client.applications import Cluster
 from ..messages.errors import CtlError, UnreachableError
-from ..messages.machine_calls import RemoveContainers, RestoreContainers, StopContainers
+from ..messages.machine_calls import RestoreContainers, StopContainers
 from ..messages.machine_requests import Call, MachineRequest
-from ..messages.releases import ROLLED_BACK
+from ..messages.takeover import Takeover
 from ..messages.volume_calls import CopyVolumes
-from ..plan.takeover import Takeover
-from .errors import RefusedError, ReleaseFailedError
+from .errors import RefusedError
 
 
 def _ask(cluster: Cluster, takeover: Takeover, *calls: Call[Any]) -> str:
@@ -32,9 +31,9 @@ def _ask(cluster: Cluster, takeover: Takeover, *calls: Call[Any]) -> str:
 
 @contextlib.contextmanager
 def taking_over(cluster: Cluster, takeover: Takeover) -> Iterator[None]:
-    """Stop and copy, run the block, and remove the containers; if the release fails, bring them back.
+    """Stop and copy, and run the block that submits the release; if that is refused, bring the containers back.
 
-    Raises CtlError. When the outcome of the release is not known, they stay stopped: it may be using their volumes.
+    Raises CtlError. When it is not known whether the release is stored, they stay stopped: it may use their volumes.
     """
     token = os.urandom(8).hex()
     copy = CopyVolumes({name: source for source, name in takeover.copies}, token=token)
@@ -42,31 +41,25 @@ def taking_over(cluster: Cluster, takeover: Takeover) -> Iterator[None]:
         if why := _ask(cluster, takeover, StopContainers(takeover.containers), copy):
             raise CtlError(f"{takeover.host}: {why}")
     except (CtlError, KeyboardInterrupt) as error:
-        raise CtlError(f"{str(error) or 'Interrupted.'}\n{_bring_back(cluster, takeover, error)}") from None
+        raise CtlError(f"{str(error) or 'Interrupted.'}\n{_bring_back(cluster, takeover)}") from None
     try:
         yield
-    except (RefusedError, ReleaseFailedError) as error:
-        raise CtlError(f"{error}\n{_bring_back(cluster, takeover, error)}") from None
+    except RefusedError as error:
+        raise CtlError(f"{error}\n{_bring_back(cluster, takeover)}") from None
     except UnreachableError as error:
         raise UnreachableError(f"{error}\ndocker compose's containers on {takeover.host} may be stopped.") from None
     except (CtlError, KeyboardInterrupt) as error:
         hint = "run the same command again; 'flotilla history' tells whether the cluster has the release"
         stay = f"docker compose's containers on {takeover.host} stay stopped, as NAME.replaced: {hint}"
         raise CtlError(f"{str(error) or 'Interrupted.'}\n{stay}") from None
-    if why := _ask(cluster, takeover, RemoveContainers(takeover.containers)):
-        raise CtlError(f"The release is up, but docker compose's stopped containers are left on {takeover.host}: {why}")
 
 
-def _bring_back(cluster: Cluster, takeover: Takeover, error: BaseException) -> str:
+def _bring_back(cluster: Cluster, takeover: Takeover) -> str:
     """Return what has become of docker compose's containers after a failure."""
-    if isinstance(error, ReleaseFailedError) and error.status.state != ROLLED_BACK:
-        return (
-            f"docker compose's containers on {takeover.host} stay stopped: run 'flotilla down' before you start them."
-        )
     try:
         for _source, name in takeover.copies:
             cluster.remove_volume(takeover.machine, name)
         why = _ask(cluster, takeover, RestoreContainers(takeover.containers, tuple(takeover.running)))
     except CtlError as second:
         why = str(second)
-    return f"docker compose's containers on {takeover.host} {f'stay stopped: {why}' if why else 'run as before.'}"
+    return takeover.describe_return(why)

@@ -27,6 +27,7 @@ from ..common.unit.option import UnitOption
 from ..common.unit.records import BUILT
 from .connections import AddressReport
 from .protection import RestorePlan
+from .takeover import Takeover
 from .verdict import Finding, Verdict
 from .volumes import Volume
 
@@ -137,6 +138,7 @@ class Release:
     :ivar certificates: names of files with certificates that replace served ones when its replicas are up
     :ivar restarts: replicas that stay as they are, but were started before one of their environment files changed
     :ivar remove_volumes: for a removal, by the id of each machine, the volumes and copies that go after the units
+    :ivar takeover: docker compose's stopped containers, which go when it is deployed and run again after its rollback
     """
 
     units: tuple[ReleaseUnit, ...] = ()
@@ -163,6 +165,7 @@ class Release:
     secrets: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     certificates: tuple[str, ...] = ()
     restarts: tuple[str, ...] = ()
+    takeover: Takeover | None = None
     remove_volumes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
     @property

@@ -98,12 +98,12 @@ def _plan_deploy(deploy: Deploy, known: Known, policy: Policy) -> ReleasePlan:
     deployment, state, reports, taken = deploy.deployment, known.state, known.reports, None
     if errors := network.missing_network(state):
         raise PlanError(*errors)
-    if reports is not None and deploy.taken_over_on:
-        taken = takeover.find_finished_takeover(deployment.name, deploy.taken_over_on, reports)
+    if reports is not None and deploy.taken_over:
+        taken = takeover.find_finished_takeover(deployment.name, deploy.taken_over.machine, reports)
     elif reports is not None and not deploy.clone:
         taken = takeover.plan_takeover(deployment, state, reports, policy.adopt)
     deployment = takeover.keep_hostnames(deployment, state, reports if reports and taken else ())
-    reports = taken.after(reports) if reports and taken else reports
+    reports = takeover.predict_reports(taken, reports) if reports and taken else reports
     pins = {pin.reference: pin for pin in deploy.images}
     if deploy.clone:
         plan = _plan_clone(deployment, deploy, known, policy)
@@ -112,10 +112,11 @@ def _plan_deploy(deploy: Deploy, known: Known, policy: Policy) -> ReleasePlan:
     return replace(
         plan,
         errors=(*plan.errors, *(() if reports is None else preflight.errors(deployment, plan.release, state, reports))),
+        release=replace(plan.release, takeover=deploy.taken_over),
         versions=known.versions,
         new_files=known.new_files,
         reports=tuple(reports or ()),
-        takeover=None if deploy.taken_over_on else taken,
+        takeover=None if deploy.taken_over else taken,
     )
 
 

@@ -35,6 +35,7 @@ from ..messages.releases import (
     StoredUnit,
     image_label,
 )
+from ..messages.takeover import Takeover
 from ..messages.volumes import Volume
 from ..spec import secret_uses
 from ..spec.container import ContainerConfig, list_changes, map_texts
@@ -47,7 +48,6 @@ from .data import find_metadata_errors, warn_of_separate_data
 from .errors import Conflict
 from .ownership import Pending
 from .render import files, replica, units
-from .takeover import Takeover
 from .validation import find_container_name_errors
 from .volumes import VolumePlanner
 
@@ -260,6 +260,7 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
         seed=RestorePlan(),
         certificates=(),
         restarts=(),
+        takeover=None,
         remove_files=(),
         remove_files_on_undo=(),
     )

@@ -9,51 +9,33 @@ Folders and anonymous volumes are copied and stay as they are; named volumes are
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from ..messages.machine_calls import ListResources
 from ..messages.machine_requests import MachineReport
 from ..messages.releases import ClusterState
 from ..messages.service_names import service_name
+from ..messages.takeover import Takeover
 from ..messages.volumes import is_folder
 from ..spec.deployment import Deployment
 from .data import local_mounts
 from .errors import PlanError
 
 
-@dataclass(frozen=True)
-class Takeover:
-    """What happens on the machine with this id and name before the release.
+def predict_reports(takeover: Takeover, reports: Sequence[MachineReport]) -> list[MachineReport]:
+    """Return the reports as they will be once the containers have stopped and the copies are made."""
 
-    :ivar containers: names of those that docker compose has made
-    :ivar running: those of them that run now
-    :ivar copies: pairs of a volume or folder that they use, and the volume that takes its place
-    """
-
-    machine: str
-    host: str
-    containers: tuple[str, ...]
-    running: tuple[str, ...]
-    copies: tuple[tuple[str, str], ...]
-
-    def lines(self) -> list[str]:
-        """Return what it does, for a person."""
-        copies = (f"{source} is copied to the volume {name} on {self.host}" for source, name in self.copies)
-        return [f"docker compose's containers on {self.host} are replaced: {', '.join(self.containers)}", *copies]
-
-    def after(self, reports: Sequence[MachineReport]) -> list[MachineReport]:
-        """Return the reports as they will be once the containers have stopped and the copies are made."""
-        return [self._predict(one) if one.machine == self.machine else one for one in reports]
-
-    def _predict(self, report: MachineReport) -> MachineReport:
+    def predict(report: MachineReport) -> MachineReport:
         now = report.get(ListResources)
         later = replace(
             now,
-            containers=tuple(other for other in now.containers if other.name not in self.containers),
-            listeners=tuple(other for other in now.listeners if other.container not in self.containers),
-            volumes=(*now.volumes, *(name for _source, name in self.copies)),
+            containers=tuple(other for other in now.containers if other.name not in takeover.containers),
+            listeners=tuple(other for other in now.listeners if other.container not in takeover.containers),
+            volumes=(*now.volumes, *(name for _source, name in takeover.copies)),
         )
         return report.with_result(ListResources, later)
+
+    return [predict(one) if one.machine == takeover.machine else one for one in reports]
 
 
 def _copies(deployment: Deployment, report: MachineReport) -> Iterator[tuple[str, str]]:

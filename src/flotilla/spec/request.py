@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from ..common import codec
 from ..messages.releases import Clone, ImagePin
+from ..messages.takeover import Takeover
 from .deployment import Deployment
 
 #: Bytes of a request as JSON, with the contents of all files.
@@ -40,7 +41,7 @@ class Deploy:
 
     :ivar images: what the name of each image stands for
     :ivar probe_image: an image with ``nc`` that machines have, to test their firewalls with
-    :ivar taken_over_on: the id of the machine on which the client has carried out the plan's takeover, or ""
+    :ivar taken_over: the plan's takeover, once the client has stopped its containers and made its copies
     :ivar only: the services to deploy, beside which all others stay as they are; none for all
     :ivar clone: what the application is a clone of; one that is a clone stays so without this
     """
@@ -48,7 +49,7 @@ class Deploy:
     deployment: Deployment
     images: tuple[ImagePin, ...] = ()
     probe_image: str = ""
-    taken_over_on: str = ""
+    taken_over: Takeover | None = None
     clone: Clone | None = None
     only: tuple[str, ...] = ()
 

@@ -302,7 +302,7 @@ class Admission:
     async def _ask(self, name: str, request: ReleaseRequest, question: MachineRequest) -> Sequence[MachineReport]:
         """Return the machines' reports; those of the request's plan if they are fresh, as asking takes long."""
         key = name, request.token, question
-        if key not in self._reports or (request.deploy and request.deploy.taken_over_on):
+        if key not in self._reports or (request.deploy and request.deploy.taken_over):
             self._reports[key] = await self._ask_machines(question)
             asyncio.get_running_loop().call_later(REPORT_SECONDS, self._reports.pop, key, None)
         return self._reports[key]

@@ -62,6 +62,8 @@ def with_inherited_watch(release: Release, application: Application, current: Re
     status = application.current
     if not status or not (status.state == MONITORING or status.unobserved):
         return release
+    if current.takeover and status.state == MONITORING:
+        release = replace(release, takeover=replace(current.takeover, is_final=True))
     staying = {unit.name for unit in release.units if unit.state == "launched"} - {*release.replaced, *release.created}
     replaced, created = staying.intersection(current.replaced), staying.intersection(current.created)
     return replace(

@@ -61,7 +61,7 @@ from ..data.users import RefusedError
 from ..data.volume_store import VolumeStore
 from ..data.work import Worker, WorkError, read_current
 from ..leader.loop import LeaderLoop
-from . import clones, history, transition
+from . import clones, history, takeover, transition
 from .judgement import Evidence, judge
 from .observe import (
     ends_running_job,
@@ -276,12 +276,17 @@ class Phase:
         if release.seed.volumes:
             await self._worker.discard(release.seed)
             await clones.remove_data(self._worker, self._name)
-        keys = self._store.keys
+        keys, message = self._store.keys, self._status.message
+        if release.takeover and not release.takeover.is_final:
+            message = f"{message}; {await takeover.undo(self._worker, release.takeover)}"
         removed = [keys.release(self._name, self._status.number), *map(keys.file, release.remove_files_on_undo)]
-        await self._end(ROLLED_BACK, map(e.op_delete, removed))
+        await self._end(ROLLED_BACK, map(e.op_delete, removed), message=message)
         return await self._store.prune(self._name)
 
     async def _succeed(self, release: Release, evidence: Evidence) -> None:
+        if release.takeover:
+            left = await takeover.finish(self._worker, release.takeover)
+            evidence = replace(evidence, doubts=(*evidence.doubts, *left))
         removals = (e.op_delete(self._store.keys.file(name)) for name in release.remove_files)
         await self._end(DEPLOYED, removals, **self._judge(release, evidence))
 
@@ -328,6 +333,8 @@ class Phase:
         text = self._prepare_text(failure.text, release)
         if failure.timed_out:
             text = f"No replica came up within {release.timeout} s: {text}"
+        if release.takeover and not release.can_be_undone:
+            text += "; " + release.takeover.describe_return("run 'flotilla down' before you start them")
         await self._end(ROLLING_BACK if release.can_be_undone else FAILED, message=text, logs=await self._logs(failure))
 
     async def _logs(self, failure: Failure) -> tuple[str, ...]:

@@ -170,7 +170,7 @@ class Watch:
     ) -> Failure | None:
         release, detector = self._release, FailureDetector(self._leader.records.states.values())
         end, counted = time.monotonic() + release.monitor, 0
-        early_at = math.inf if release.replaced else 0.0
+        early_at = math.inf if release.replaced or release.takeover else 0.0
         unconfirmed = dict.fromkeys(self._allowed, "")
         while True:
             if failure := self._count_failures(detector) or (answers.result() if answers.done() else None):

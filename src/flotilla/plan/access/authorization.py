@@ -72,7 +72,7 @@ def list_held(state: ClusterState, access: AccessList) -> list[str]:
 
 def list_request_needs(deploy: Deploy, policy: Policy) -> Iterator[Need]:
     """Yield the grants that a request needs beside those of its description. Raises DeniedError if none would do."""
-    if policy.adopt or deploy.taken_over_on:
+    if policy.adopt or deploy.taken_over:
         raise DeniedError("Nothing was changed. Only an administrator may take over from docker compose (--adopt)")
     if deploy.clone:
         yield Need(f"clone={deploy.clone.source}", "--clone")
