@@ -94,7 +94,7 @@ class Loop:
         self.file.write_text(compose_file(text, PORT, mode))
         self.lab.on(self.lab.hosts[0], "cat >compose.yaml", stdin=compose_file(text, THEIR_PORT))
         self.beside[what].append(self.compose("up -d --wait"))
-        self.ours[what].append(self.flotilla("up"))
+        self.ours[what].append(self.flotilla("up", "-d"))
         if (page := self.lab.get(PORT).strip()) != text:
             raise BenchError(f"flotilla up has ended, and the page says {page!r} in place of {text!r}")
 

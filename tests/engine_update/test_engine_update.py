@@ -129,9 +129,9 @@ def release_and_roll_back(shop: Shop) -> None:
         assert "to 2 machines" in shop.deploy()
         shop.check(edition)
     shop.lab.on_all("docker image prune --force")
-    shop.flotilla("rollback")
+    shop.flotilla("rollback", "-d")
     shop.check("second")
-    shop.flotilla("rollback", "1")
+    shop.flotilla("rollback", "-d", "1")
     shop.check("first")
 
 

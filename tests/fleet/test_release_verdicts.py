@@ -12,11 +12,9 @@ from support.wait import wait
 
 from flotilla.cli.flotilla.main import main
 from flotilla.common import codec
-from flotilla.common.network import Route
-from flotilla.fleetd.releases import judgement, watch
-from flotilla.messages.connections import TIMED_OUT, AddressReport
-from flotilla.messages.releases import Application, Release, ReleaseUnit
-from flotilla.plan.addresses import Address
+from flotilla.fleetd.releases import watch
+from flotilla.messages.connections import TIMED_OUT
+from flotilla.messages.releases import Application
 
 PORT = "ports: ['8080:80']"
 SILENT = ("has a silent supervisor",)
@@ -135,12 +133,13 @@ def test_an_address_that_was_closed_before_fails_no_release(shop: Shop) -> None:
     assert "its verdict is unknown" in shop.up(2, web=PORT)
 
 
-def test_the_address_of_a_service_without_replicas_is_not_missed() -> None:
-    route = Route("ports", 80, "web", "web", 80)
-    tried = [(Address(route, "", (), ()), report := AddressReport("web", "", False, "it does not answer"))]
-    for state, lost in (("launched", [report]), ("absent", []), ("loaded", [])):
-        release = Release((ReleaseUnit("web@1.service", state, service="web"),))
-        assert judgement.find_lost(release, tried, [judgement.format_key(route)]) == lost
+def test_the_address_of_a_service_that_is_stopped_during_the_watch_is_not_missed(shop: Shop) -> None:
+    shop.up(1, web=PORT)
+    shop.up(2, web=PORT, monitor=20)
+    shop.ok("stop", "web")
+    shop.cluster.outcomes[8080] = TIMED_OUT
+    shop.cluster.until("deployed", "deployed")
+    assert not shop.cluster.history().latest.needs_attention
 
 
 def test_a_history_of_protocol_2_has_verdicts() -> None:

@@ -28,7 +28,7 @@ def test_a_new_secret_reaches_variables_and_files(project: Project) -> None:
     project.up()
     show = ("exec", "web", "sh", "-c", "echo $URL; cat /run/secrets/KEY")
     assert project.flotilla(*show) == "db://canary-1@db\ncanary-1"
-    project.flotilla("secret", "set", "KEY=canary $2 'x'")
+    project.flotilla("secret", "set", "-d", "KEY=canary $2 'x'")
     assert project.flotilla(*show) == "db://canary $2 'x'@db\ncanary $2 'x'"
     assert not any("canary" in text for text in project.lab.on_all("journalctl --since=-10m").values())
     project.flotilla("down")

@@ -47,4 +47,5 @@ class Project:
     def up(self, *words: str, fails: bool = False, **services: Any) -> str:
         if services:
             self.write({"compose.yaml": json.dumps({"services": services})})
-        return self.flotilla("up", *(words or ["--monitor=0"]), fails=fails)
+        # with --wait a test follows the watch all the same
+        return self.flotilla("up", "-d", *(words or ["--monitor=0"]), fails=fails)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from ...common.network import Route
 from ...messages.connections import AddressReport
-from ...messages.releases import Release
+from ...messages.releases import Release, StoredUnit
 from ...messages.verdict import Finding, Verdict
 from ...plan.addresses import Address
 from ...spec.deployment import Deployment
@@ -65,12 +65,10 @@ def format_key(route: Route) -> str:
 
 
 def find_lost(
-    release: Release, tried: Sequence[tuple[Address, AddressReport]], answered: Collection[str]
+    units: Sequence[StoredUnit], tried: Sequence[tuple[Address, AddressReport]], answered: Collection[str]
 ) -> list[AddressReport]:
-    """Return the reports on addresses that no longer answer, although the release runs their services."""
-    running = {unit.service for unit in release.units if unit.state == LAUNCHED} - {
-        unit.service for unit in release.units if unit.name in release.unplaced
-    }
+    """Return the reports on addresses that no longer answer, although their services are to run and have machines."""
+    running = {unit.service for unit in units if unit.state == LAUNCHED and not unit.unplaced}
     return [
         report
         for address, report in tried

@@ -17,7 +17,7 @@ from ...common.unit.actions import Failure
 from ...messages.figures import ReadFigures
 from ...messages.machine_calls import Connect, IdentifyFirewall, ListPorts, ListUnhealthyUnits, ReportNetwork
 from ...messages.machine_requests import MachineReport, MachineRequest
-from ...messages.releases import Application, Release, ReleaseStatus
+from ...messages.releases import Application, Release, ReleaseStatus, StoredUnit
 from ...messages.service_names import name_replica, short_name
 from ...plan.addresses import SAMPLE
 from ...plan.reachability import AddressTrial
@@ -72,6 +72,9 @@ class Watch:
         self.failures = Counter[str]()
         """How often each replica has failed, without failing the release."""
 
+    def _list_units(self) -> list[StoredUnit]:
+        return [unit for unit in stored_units(self._leader.records, {self._name}) if unit.application == self._name]
+
     # addresses
 
     async def _try(self, trial: AddressTrial) -> None:
@@ -99,7 +102,7 @@ class Watch:
         while True:
             await self._try(trial)
             tried = list(zip(trial.addresses, trial.conclude({}), strict=True))
-            lost = judgement.find_lost(self._release, tried, self._status.answered or ())
+            lost = judgement.find_lost(self._list_units(), tried, self._status.answered or ())
             if not lost or time.monotonic() >= end:
                 break
             await asyncio.sleep(ANSWERS_SECONDS)
@@ -109,10 +112,9 @@ class Watch:
 
     async def gather(self, seconds: float = ADDRESS_SECONDS) -> Evidence:
         """Return all evidence, with that of :meth:`run` if that has ended."""
-        own = (unit for unit in stored_units(self._leader.records, {self._name}) if unit.application == self._name)
         unplaced = [
             f"{name_replica(self._name, unit.name)} has no machine to run on: {unit.reason}"
-            for unit in own
+            for unit in self._list_units()
             if unit.unplaced and unit.state == LAUNCHED
         ]
         evidence = replace(self._evidence, doubts=(*unplaced, *self._evidence.doubts))
@@ -220,7 +222,7 @@ class Watch:
             if name := next((name for name in report.get(ListUnhealthyUnits) if name in names), ""):
                 return describe_late_failure(self._name, name, machine, "turned unhealthy")
         unconfirmed = {}
-        for unit in stored_units(self._leader.records, {self._name}):
+        for unit in self._list_units():
             if unit.name not in names or unit.state != LAUNCHED:
                 continue
             # the rollout waits for one that has failed, and for none that had no machine before
