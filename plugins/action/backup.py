@@ -35,7 +35,8 @@ class ActionModule(ClusterAction):
             raise CtlError(f"max_age is {asked['max_age']:g}; give 0 seconds or more")
         before, record = cluster.list_backups(name).backups, cluster.read_protection(name)
         newest = record.backup.time if record.backup and record.backup.time in {one.time for one in before} else 0
-        kinds = [BACKUP] if not newest or newest < time.time() - asked["max_age"] else []
+        is_doubted = record.backup and any(one.doubt for one in record.backup.volumes)
+        kinds = [BACKUP] if not newest or is_doubted or newest < time.time() - asked["max_age"] else []
         verified = record.verified.get(BACKUP, Verification())
         kinds += [VERIFY[BACKUP]] if asked["verify"] and (kinds or verified.error or verified.time < newest) else []
         for kind in () if is_dry else kinds:

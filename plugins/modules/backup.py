@@ -13,6 +13,7 @@ description:
   - Does what C(flotilla backup) does, unless the newest backup is young enough. In check mode it only lists them.
   - Run it on one machine of the cluster, with C(run_once).
   - The application's own C(backup) says where they go, and whether its services stop.
+  - It fails if the verdict of the new backup is not V(proved).
 options:
   application:
     description: Its name.
@@ -60,9 +61,15 @@ backups:
       type: str
       sample: "2026-12-20T03:30:00+00:00"
     method:
-      description: V(snapshot) or V(stop) if all its data are from that moment; V(live) if files may be newer.
+      description: V(snapshot), or V(stop) if services have paused for it; V(live) if files may be newer than its time.
       type: str
       sample: snapshot
+    verdict:
+      description:
+        - Its C(finding), V(proved) or V(unknown), with the C(evidence) and the C(time) of that.
+        - V(null) for a backup that version 5.0.0 has made.
+      type: dict
+      sample: {finding: proved, evidence: the files are from one moment, time: "2026-12-20T03:30:09+00:00"}
     release:
       description: The number of the release that was running.
       type: int

@@ -35,9 +35,9 @@ def describe(planned: Planned) -> Deployment:
 @pytest.mark.parametrize(
     ("stop", "db", "others", "method"),
     [
-        ({}, {}, {}, "stop"),
-        ({}, {"standby": "1m"}, {}, "snapshot"),
-        ({}, {"standby": "1m"}, {"agent": AGENT}, "stop"),
+        ({}, {}, {}, "snapshot"),
+        ({}, {"standby": "1m"}, {"agent": AGENT}, "snapshot"),
+        ({"stop": True}, {}, {}, "stop"),
         ({}, {"dump": "postgres"}, {}, "live"),
         ({"stop": False}, {}, {}, "live"),
     ],
@@ -46,10 +46,15 @@ def test_a_backup_is_from_one_moment_unless_the_file_says_otherwise(
     files: Files, stop: dict[str, bool], db: dict[str, str], others: dict[str, Any], method: str
 ) -> None:
     planned = plan(files, {"backup": BACKUP | stop, "db": db}, others)
-    assert (choose_method(describe(planned)), "will stop for each" in str(planned.warnings)) == (
-        method,
-        method == "stop",
-    )
+    assert (choose_method(describe(planned)), [one for one in planned.warnings if "backup" in one]) == (method, [])
+
+
+def test_a_pause_for_backups_is_announced(files: Files) -> None:
+    with_folder = plan(files, {"backup": BACKUP}, {"web": {"image": "x", "volumes": ["/srv/uploads:/uploads"]}})
+    assert "/srv/uploads can have no snapshot" in str(with_folder.warnings)
+    first, volumes = plan(files, {}), [Volume("shop_data", "two", "shop")]
+    added = plan(files, {"backup": BACKUP}, volumes=volumes, current=first.plan.release, **after(first))
+    assert "will restart once for the first backup" in str(added.warnings)
 
 
 def test_only_a_new_repository_is_tried_on_the_machine_of_the_data_and_no_password_travels(files: Files) -> None:

@@ -54,6 +54,7 @@ from flotilla.messages.machine_calls import (
 from flotilla.messages.machine_requests import Call, Image, MachineReport, MachineRequest
 from flotilla.messages.protection import Backup, BackupList, SavedVolume
 from flotilla.messages.releases import Application, Release
+from flotilla.messages.verdict import Finding, Verdict
 from flotilla.messages.volumes import StoredSnapshot
 from flotilla.runtime.link import Link, MachineCall
 from flotilla.store.files import Cipher, FileStore
@@ -97,6 +98,10 @@ class ReleaseCluster:
         self.obstacles: dict[str, str] = {}
         self.restored_into_pool: set[str] = set()
         self.backups: list[Backup] = []
+        self.unpooled: set[str] = set()
+        """The volumes that can have no snapshot."""
+        self.verdict = Verdict(Finding.PROVED, "the files are from one moment")
+        """Of each volume in a backup."""
         self.failures: dict[Task, str] = {}
         self.lacks_room = False
         """Whether a machine that receives a volume removes its old copies."""
@@ -272,7 +277,10 @@ class ReleaseCluster:
             case data.ListBackups():
                 return BackupList(tuple(self.backups), "sftp:b:/b/shop")
             case data.SaveVolumes():
-                return Backup(1, volumes=tuple(SavedVolume(one.name, one.machine, one.id) for one in call.volumes))
+                saved = (SavedVolume(one.name, one.machine, one.id, verdict=self.verdict) for one in call.volumes)
+                return Backup(1, "snapshot", tuple(saved))
+            case volume_calls.PrepareFreeze():
+                return dict.fromkeys(self.unpooled.intersection(call.written), False)
             case data.CommitBackup():
                 self.backups.append(call.backup)
             case data.InstallVolumes(plan, dry_run=False):
@@ -281,7 +289,7 @@ class ReleaseCluster:
         return call.empty
 
     async def _answer_about_data(self, letter: str, call: Call[Any], report: MachineReport) -> MachineReport:
-        is_last = bool(getattr(call, "since", 0)) or not getattr(call, "dry_run", True)
+        is_last = not getattr(call, "dry_run", True)
         await self._begin(kind := (letter, call.name, is_last))
         if kind in self.failures or report.errors:
             return replace(report, errors=report.errors or (self.failures[kind],))
@@ -343,10 +351,10 @@ class ReleaseCluster:
             asked, letter = machine_request(request), machine[0]
             report = MachineReport()
             for call in asked.calls:
-                if call.__module__ == volume_calls.__name__:
-                    report = await self._work_on(letter, call, report)
-                if call.__module__ == data.__name__:
+                if call.__module__ == data.__name__ or "freeze" in call.name:
                     report = await self._answer_about_data(letter, call, report)
+                elif call.__module__ == volume_calls.__name__:
+                    report = await self._work_on(letter, call, report)
                 report = self._answer(letter, call, report)
             yield Answer(json.dumps(codec.encode(report)), 0)
         else:

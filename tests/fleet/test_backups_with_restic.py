@@ -7,9 +7,11 @@
 from __future__ import annotations
 
 import io
+import itertools
 import json
 import os
 import shutil
+import stat
 import subprocess
 import tarfile
 import time
@@ -25,8 +27,9 @@ from flotilla.fleetd.protection.restore_plan import choose_backup
 from flotilla.messages.data_calls import CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
 from flotilla.messages.errors import CtlError
 from flotilla.messages.protection import LIVE, Backup, BackupList, OperationRequest, SavedVolume
+from flotilla.messages.verdict import Finding, Verdict
 from flotilla.messages.volumes import Volume
-from flotilla.node import backups, dumps, restic, volume_tasks
+from flotilla.node import backups, changed_files, dumps, frozen, restic, volume_tasks
 
 DAY = 86400
 DOCKER = """#!/bin/sh
@@ -44,6 +47,7 @@ def repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> restic.Reposi
     for name in ("CACHE", "MOUNTS"):
         monkeypatch.setattr(restic, name, str(tmp_path / name.lower()))
     monkeypatch.setattr(volume_tasks, "STATE", tmp_path / "state")
+    monkeypatch.setattr(frozen, "COPIES", tmp_path / "copies")
     monkeypatch.setattr(backups, "local_machine_id", lambda: "m")
     monkeypatch.setattr(os, "nice", lambda _increment: 0)
     create_repository(tmp_path / "repository", "word")
@@ -286,3 +290,73 @@ def test_an_archive_is_whole_only_with_its_end(tmp_path):
         dumps.copy_archive(io.BytesIO(archive + archive[:1024]), len)
     for whole in (archive, archive[: end + 1024], archive * 2, archive + b"done\n"):
         assert dumps.copy_archive(io.BytesIO(whole), len).size == len(whole)
+
+
+def save_while_writing(repository, volume, monkeypatch, write):
+    """Back up a folder that has no snapshot, and call a function with the number of each reading as it ends."""
+    save, numbers = repository.save_files, itertools.count(1)
+
+    def save_and_write(*arguments):
+        snapshot = save(*arguments)
+        write(next(numbers))
+        return snapshot
+
+    monkeypatch.setattr(repository, "save_files", save_and_write)
+    call = SaveVolumes("", "shop", "token", LIVE, (Volume(str(volume), "m"),))
+    return backups.save_volumes(repository, call).volumes[0]
+
+
+@pytest.mark.root
+def test_a_file_that_changes_is_read_again_and_uploads_do_not_count(repository, tmp_path, monkeypatch):
+    def write(number):
+        write_files(volume, {"upload": "x" * number, **({"db": "later"} if number == 1 else {})})
+
+    write_files(volume := tmp_path / "volume", {"db": "first"})
+    saved = save_while_writing(repository, volume, monkeypatch, write)
+    assert saved.verdict.is_proved
+    assert restore(repository, saved, tmp_path / "restored") == {"db": "later", "upload": "x"}
+
+
+@pytest.mark.root
+def test_the_backup_of_a_file_that_never_rests_is_unknown(repository, tmp_path, monkeypatch):
+    write_files(volume := tmp_path / "volume", {"a/db": "0"})
+    saved = save_while_writing(repository, volume, monkeypatch, lambda n: write_files(volume, {"a/db": str(n)}))
+    assert (saved.verdict.finding, saved.doubt.startswith("a/db in "), "a dump" in saved.doubt) == (
+        "unknown",
+        True,
+        True,
+    )
+
+
+def test_the_files_that_a_dump_replaces_may_change(tmp_path):
+    write_files(tmp_path, files := dict.fromkeys(("a[1]/pg/base/1", "a[1]/other.db"), "1"))
+    since = changed_files.begin_watching([tmp_path])
+    write_files(tmp_path, files)
+    assert changed_files.list_changed(tmp_path, since, since, [r"a\[1\]/pg/*"]) == ["a[1]/other.db"]
+
+
+def test_the_last_backup_without_a_doubt_does_not_expire():
+    unknown = Verdict(Finding.UNKNOWN, "it changes")
+    made = [
+        Backup(number, volumes=(SavedVolume("data", "m", "id", verdict=verdict),), number=number)
+        for number, verdict in enumerate((None, Verdict(Finding.PROVED), unknown, unknown, unknown))
+    ]
+    assert [one.number for one in backups.choose_expired(made, 10)] == [0, 2, 3]
+
+
+@pytest.mark.parametrize("pooled", [["data", "space"], ["data"]])
+def test_postgresql_is_found_at_its_port_and_a_snapshot_stands_for_its_tablespaces(
+    repository, tmp_path, monkeypatch, pooled
+):
+    psql = f'#!/bin/sh\n[ "$PGHOST $PGPORT" = "{tmp_path} 5544" ] && echo /data && echo /space/one'
+    write_files(tmp_path, {"bin/psql": psql, "postmaster.pid": f"1\n/data\n0\n5544\n{tmp_path}\n"})
+    (tmp_path / "bin/psql").chmod(0o755)
+    os.mknod(tmp_path / ".s.PGSQL.5544", stat.S_IFSOCK)
+    monkeypatch.setenv("PGDATA", str(tmp_path))
+    dump = Dump("db", "postgres", "", {"/data": ("data", ""), "/space": ("space", "")})
+    given = repository, dump, SaveVolumes("", "shop", "token", LIVE, ()), "container", pooled
+    if "space" in pooled:
+        assert backups._save_dump(*given) is None
+    else:
+        with pytest.raises(CtlError, match=r"tablespace /space/one: .* remove dump"):
+            backups._save_dump(*given)

@@ -9,11 +9,10 @@ import subprocess
 from dataclasses import replace
 
 import pytest
-from release_cluster import SECONDS
 from shop import Shop
 from support.commands import ANSIBLE_PLAYBOOK, ROOT
-from support.wait import wait
 from support.warm_python import warm_python
+from test_operations import await_first_backup
 
 from flotilla.deploy import data_operations
 from flotilla.deploy.data_operations import Deadline, make_request, run_operation
@@ -34,7 +33,7 @@ def deployed(shop: Shop) -> Shop:
     shop.cluster.volumes["a"] = {"shop_data"}
     (shop.folder / "compose.yaml").write_text(json.dumps(FILE))
     shop.ok("up")
-    wait("its volume", SECONDS, lambda: shop.cluster.run(shop.cluster.api.volumes.statuses())[0].volume.id, pause=0.05)
+    await_first_backup(shop)
     return shop
 
 
@@ -89,14 +88,15 @@ def test_a_backup_is_made_verified_and_restored_once(deployed: Shop) -> None:
     results = play(
         deployed,
         thrice("backup", "backup", application="shop", verify=True),
+        once("backup", "fresh", application="shop", max_age=0),
         once("restore", "needless", application="shop"),
-        thrice("restore", "restore", application="shop", time="{{ backup.backups[0].time }}"),
+        thrice("restore", "restore", application="shop", time="{{ fresh.backups[-1].time }}"),
         once("restore", "wrong", application="shop", time="2026-01-01", source="standby"),
         once("backup", "absent", application="blog"),
         once("volume_info", "info", application="shop", refresh=True),
     )
     assert list_changes(results, "backup") == list_changes(results, "restore") == [True, True, False]
-    assert (results["backup_tried"]["backups"], len(deployed.cluster.backups)) == ([], 1)
+    assert [one["verdict"]["finding"] for one in results["fresh"]["backups"]] == ["proved"] * 2
     assert (results["needless"]["changed"], results["restore"]["volumes"]) == (False, ["shop_data"])
     assert "leave out time, or source standby" in results["wrong"]["msg"]
     assert "no application blog" in results["absent"]["msg"]

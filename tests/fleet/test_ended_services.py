@@ -14,6 +14,7 @@ import pytest
 from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
+from test_operations import await_first_backup
 
 from flotilla.fleetd.agent.states import NotUpError
 from flotilla.messages.data_calls import InstallVolumes
@@ -53,7 +54,8 @@ def deploy(shop, **more):
     shop.cluster.volumes["a"] = {"shop_data"}
     write(shop, **more)
     shop.ok("up")
-    wait("its volume", SECONDS, lambda: shop.cluster.run(shop.cluster.api.volumes.statuses())[0].volume.id, pause=0.05)
+    await_first_backup(shop)
+    shop.cluster.unpooled = {"shop_data"}  # so that backups stop the services
 
 
 def deploy_and_end(shop, is_well=True, **more):
@@ -131,10 +133,7 @@ def test_a_restore_names_what_it_leaves_down(shop: Shop, is_well):
 
 
 def test_a_restore_starts_what_was_refused_for_lack_of_its_data(shop: Shop, monkeypatch):
-    shop.cluster.volumes["a"] = {"shop_data"}
-    write(shop)
-    shop.ok("up")
-    wait("its volume", SECONDS, lambda: shop.cluster.run(shop.cluster.api.volumes.statuses())[0].volume.id, pause=0.05)
+    deploy(shop)
     shop.ok("backup")
     agent = shop.cluster.machines[0].agent
 

@@ -24,7 +24,7 @@ from flotilla.fleetd.host.systemd import ActiveState
 from flotilla.fleetd.leader.job_notices import GRACE, of_jobs
 from flotilla.fleetd.protection.requests import Requests
 from flotilla.messages.overview import CUT, FAILED, SUCCEEDED, TIMED_OUT
-from flotilla.messages.protection import make_request
+from flotilla.messages.protection import OperationRequest
 from flotilla.store.jobs import judge_end
 
 TIMER = "shop-job.timer"
@@ -161,7 +161,11 @@ def test_a_restore_lets_a_run_finish_and_puts_off_the_next_one(shop: Shop, monke
     cluster.call(lambda: systemd.on_state(JOB, ActiveState("", "activating", "start")))
     job.begin("a1")
     cluster.held.add(install)
-    cluster.run(Requests(cluster.api.etcd, cluster.api.keys, cluster.api.ask).submit(make_request("shop", "restore")))
+    cluster.run(
+        Requests(cluster.api.etcd, cluster.api.keys, cluster.api.ask).submit(
+            OperationRequest("shop", "restore", "0" * 16)
+        )
+    )
     wait("its next time", SECONDS, lambda: time.time() > job.next_run + 5)
     assert (install in cluster.tasks, DB in cluster.running(), read_notices(shop)) == (False, True, [])
 

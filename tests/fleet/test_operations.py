@@ -61,6 +61,10 @@ def read_record(shop: Shop) -> Protection:
     return shop.cluster.run(shop.cluster.api.volumes.read_records()).get_protection("shop")
 
 
+def await_first_backup(shop: Shop) -> None:
+    wait("the first backup", SECONDS, lambda: "backup" in read_record(shop).ended, pause=0.05)
+
+
 def is_up(shop: Shop) -> bool:
     return {DB, WEB} <= shop.cluster.running().keys()
 
@@ -72,8 +76,7 @@ def saved(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> Shop:
     shop.cluster.volumes["a"] = {"shop_data"}
     write(shop)
     shop.ok("up")
-    wait("its volume", SECONDS, lambda: shop.cluster.run(shop.cluster.api.volumes.statuses())[0].volume.id, pause=0.05)
-    shop.ok("backup")
+    await_first_backup(shop)
     return shop
 
 
@@ -93,7 +96,7 @@ def holding(shop: Shop, kind: str, held: Task) -> Iterator[None]:
 @pytest.mark.usefixtures("etcd_process")
 def test_only_what_was_in_a_backup_is_shown_as_saved_and_a_restore_repeats_later_migrations(saved: Shop) -> None:
     saved.ok("restore", "--yes")
-    assert [saved.starts(name) for name in (DB, MIGRATE, WEB)] == [3, 1, 3]
+    assert [saved.starts(name) for name in (DB, MIGRATE, WEB)] == [2, 1, 2]
     write(saved, 2, ("data", "new"))
     saved.ok("up")
     assert {name: bool(one["last_backup"]) for name, one in list_rows(saved).items()} == {
@@ -107,12 +110,14 @@ def test_only_what_was_in_a_backup_is_shown_as_saved_and_a_restore_repeats_later
 @pytest.mark.parametrize(
     ("kind", "call", "runs"),
     [
-        ("backup", ("a", "save-volumes", True), False),
+        ("backup", ("a", "freeze-volumes", False), False),
+        ("backup", ("a", "save-volumes", False), True),
         ("restore", ("a", "stage-volumes", False), True),
         ("restore", ("a", "install-volumes", True), False),
     ],
 )
 def test_the_next_leader_finishes_an_operation(saved: Shop, kind: str, call: Task, runs: bool) -> None:
+    saved.cluster.unpooled = {"shop_data"}
     with holding(saved, kind, call):
         assert {name in saved.cluster.running() for name in (DB, WEB)} == {runs}
         for words in () if runs else (["up"], ["down"], ["volume", "move", "shop_data"]):
@@ -124,8 +129,9 @@ def test_the_next_leader_finishes_an_operation(saved: Shop, kind: str, call: Tas
 
 
 def test_whatever_step_fails_the_services_run_on_with_their_data(saved: Shop) -> None:
+    saved.cluster.unpooled = {"shop_data"}
     for words, call in (
-        (["backup"], ("a", "save-volumes", True)),
+        (["backup"], ("a", "freeze-volumes", False)),
         (["restore", "--yes"], ("a", "stage-volumes", False)),
         (["restore", "--yes"], ("a", "install-volumes", False)),
     ):
@@ -144,7 +150,8 @@ def test_services_stay_stopped_while_only_a_part_may_be_restored(saved: Shop) ->
 
 
 def test_a_restore_interrupts_a_backup_and_starts_what_that_has_stopped(saved: Shop) -> None:
-    with holding(saved, "backup", ("a", "save-volumes", True)):
+    saved.cluster.unpooled = {"shop_data"}
+    with holding(saved, "backup", ("a", "freeze-volumes", False)):
         saved.ok("restore", "--yes")
         assert is_up(saved)
     assert len(saved.cluster.backups) == 1
@@ -172,7 +179,7 @@ def test_backups_and_checks_come_by_themselves_and_are_missed(saved: Shop, monke
     assert "update  (backup)" in saved.ok("up")
     wait("both", SECONDS, lambda: saved.cluster.backups[1:] and saved.list_data_notices(), pause=0.1)
     assert [list_rows(saved)["shop_data"][key] for key in ("last_backup", "error")] == ["", "core-a: a pack is damaged"]
-    assert saved.starts(DB) == 2
+    assert saved.starts(DB) == 1
 
 
 def test_a_clone_stays_one_and_goes_with_its_volumes(saved: Shop) -> None:
@@ -258,7 +265,8 @@ def test_a_backup_is_not_shown_once_it_is_known_that_no_restore_would_find_it(sa
     saved.ok("verify")
     assert get_backup_time(saved)
     write(saved, backup={**BACKUP, "target": "sftp:c:/c"})
-    assert "the first backup is made at" in saved.ok("up")
+    saved.cluster.held.add(("a", "save-volumes", False))
+    saved.ok("up")
     wait("the new target", SECONDS, lambda: not get_backup_time(saved), pause=0.1)
     assert "sftp:c:/c/shop has got no backup yet" in saved.ok("volume", "ls")
 
@@ -332,7 +340,7 @@ def test_a_restore_that_makes_no_sense_stops_nothing(saved: Shop) -> None:
     )
     assert "no terminal" in saved.refused("restore")
     assert "has no volume nothing" in saved.refused("restore", "--yes", "nothing")
-    assert saved.starts(DB) == 2
+    assert saved.starts(DB) == 1
     saved.ok("restore", "--yes", f"--time={' '.join(saved.ok('backup', 'ls').splitlines()[1].split()[:3])}")
 
 

@@ -17,9 +17,16 @@ import pytest
 
 from flotilla.fleetd.streams.peers import Identity
 from flotilla.messages.errors import CtlError
-from flotilla.messages.volume_calls import DirectPeer, PromoteSnapshot, ReceiveSnapshot, SendSnapshot
-from flotilla.messages.volumes import StoredSnapshot
-from flotilla.node import direct_link, new_volumes, pool, snapshot_tasks, storage, volume_tasks
+from flotilla.messages.volume_calls import (
+    DirectPeer,
+    FreezeVolumes,
+    PrepareFreeze,
+    PromoteSnapshot,
+    ReceiveSnapshot,
+    SendSnapshot,
+)
+from flotilla.messages.volumes import StoredSnapshot, Volume
+from flotilla.node import direct_link, frozen, new_volumes, pool, snapshot_tasks, storage, volume_tasks
 from flotilla.node.storage import Marker, Storage
 from flotilla.runtime.certificate import make_peer_context
 
@@ -167,3 +174,51 @@ def test_a_kernel_without_btrfs_is_left_without_a_pool(tmp_path: Path, monkeypat
     incoming = Storage("shop_data").provide_incoming(application="shop")
     assert (incoming.folder.is_dir(), incoming.subvolume, pool.read_snapshots()) == (True, None, [])
     assert (pool.UNIT.exists(), (tmp_path / "pool.img").exists()) == (False, False)
+
+
+def freeze(names, may_enter=()):
+    """Prepare a backup, write to its volumes, freeze them, and write again; return what is prepared and read."""
+
+    def write(text):
+        for name in names:
+            (Storage(name).folder / "rows").write_text(text)
+
+    records = tuple(Volume(name, "m") for name in names)
+    write("early")
+    prepared = frozen.prepare(PrepareFreeze("shop", records, names, may_enter))
+    write("right")
+    left = frozen.freeze(FreezeVolumes("shop", "token", records, prepared))
+    write("later")
+    with frozen.open_frozen("shop", records, "token") as folders:
+        read = {name: (folder / "rows").read_text() for name, folder in folders.items()}
+    assert ([*frozen.COPIES.iterdir()], [*pool.POOL.glob("*/frozen")]) == ([], [])
+    assert read == dict.fromkeys({*names}.difference(left), "right")
+    return prepared, left
+
+
+@pytest.fixture
+def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
+    """A folder of a machine that can copy."""
+    (tmp_path / "systemd-run").write_text('#!/bin/sh\nwhile [ "$1" != rsync ]; do shift; done; exec "$@"')
+    (tmp_path / "findmnt").write_text("""#!/bin/sh\necho '{"filesystems": []}'""")
+    (tmp_path / "systemd-run").chmod(0o755)
+    monkeypatch.setattr(frozen, "COPIES", tmp_path / "copies")
+    return str(Storage(str(tmp_path / "folder")).create())
+
+
+def test_a_volume_enters_the_pool_with_its_first_backup_and_a_folder_is_copied_each_time(folder: str) -> None:
+    create_in_pool("shop_new")
+    Storage("shop_old").create()
+    names = "shop_new", "shop_old", folder
+    assert freeze(names, names) == ({"shop_old": True, folder: False}, ())
+    assert freeze(names, names) == ({folder: False}, ())
+
+
+def test_without_a_pool_volumes_are_copied_and_without_room_nothing_pauses(
+    folder: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pool, "can_take", lambda _size: False)
+    Storage("shop_old").create()
+    assert freeze(("shop_old",), ("shop_old",)) == ({"shop_old": False}, ())
+    monkeypatch.setattr(pool, "compute_reserve", lambda _folder: 2**60)
+    assert freeze((folder,)) == ({}, (folder,))

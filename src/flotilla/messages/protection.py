@@ -15,14 +15,14 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from .verdict import format_iso_time, time_text
+from .verdict import Finding, Verdict, format_iso_time, time_text
 from .volumes import BACKUP, STANDBY, Verification, Volume, covers
 
 #: The kinds of operations beside BACKUP. CHECK reads a repository; MIGRATE repeats the migrations that data lack.
 RESTORE, CHECK, MIGRATE = "restore", "check", "migrate"
 #: The kind of the operation that verifies each kind of copy.
 VERIFY = {STANDBY: "verify-standby", BACKUP: "verify-backup"}
-#: How a backup gets its data: from a snapshot, while the services are stopped, or while they run.
+#: How a backup gets its data: from a snapshot, with a pause of services, or from files that may change.
 SNAPSHOT, STOP, LIVE = "snapshot", "stop", "live"
 #: What volumes are filled from, beside BACKUP, STANDBY and a new SNAPSHOT: other volumes, or a client's files.
 VOLUME, UPLOAD = "volume", "upload"
@@ -38,6 +38,7 @@ class SavedVolume:
     :ivar size: bytes of its files on the disk, and of its dumps
     :ivar snapshot: restic's id of the snapshot with its files
     :ivar dumps: by a path in it ("" for its top), the id of the snapshot with the tar archive to unpack there
+    :ivar verdict: whether it is whole, and from one moment; None in the backups of release 5.0.0
     """
 
     name: str
@@ -46,6 +47,12 @@ class SavedVolume:
     size: int = 0
     snapshot: str = ""
     dumps: Mapping[str, str] = field(default_factory=dict)
+    verdict: Verdict | None = None
+
+    @property
+    def doubt(self) -> str:
+        """Why it may be of no use, or ""."""
+        return self.verdict.evidence if self.verdict and not self.verdict.is_proved else ""
 
 
 @dataclass(frozen=True)
@@ -73,13 +80,27 @@ class Backup:
     def size(self) -> int:
         return sum(one.size for one in self.volumes)
 
-    def has(self, volume: Volume) -> bool:
-        """Whether it has the data of this record, and not those of an earlier volume of its name."""
-        return any(
-            (one.id == volume.id if one.id and one.name == volume.name else one.machine == volume.machine)
+    @property
+    def verdict(self) -> Verdict | None:
+        """That of its first volume in doubt, else what is proved of all; None if they have none."""
+        verdicts = [one.verdict for one in self.volumes if one.verdict]
+        if doubted := [one for one in verdicts if not one.is_proved]:
+            return doubted[0]
+        evidence = "; ".join(sorted({one.evidence for one in verdicts}))
+        return Verdict(Finding.PROVED, evidence, max(one.time for one in verdicts)) if verdicts else None
+
+    def find(self, volume: Volume) -> SavedVolume | None:
+        """Return its part with the data of this record, and not with those of an earlier volume of its name."""
+        own = (
+            one
             for one in self.volumes
             if covers(one.name, volume.name)
+            and (one.id == volume.id if one.id and one.name == volume.name else one.machine == volume.machine)
         )
+        return next(own, None)
+
+    def has(self, volume: Volume) -> bool:
+        return self.find(volume) is not None
 
     def describe(self) -> dict[str, Any]:
         """Return it as programs get it; the module ``backup`` documents the keys."""
@@ -89,6 +110,7 @@ class Backup:
             "release": self.release,
             "size": self.size,
             "volumes": sorted({one.name for one in self.volumes}),
+            "verdict": self.verdict and self.verdict.describe(),
         }
 
 
@@ -222,6 +244,9 @@ class Operation:
     :ivar stopped: the units that it has stopped, or is about to, and has to start again
     :ivar stage: "", STAGED or COMMITTED
     :ivar result: what it has done, a sentence each
+    :ivar is_first: whether it is a backup that a release has brought about, before its time
+    :ivar has_paused: whether it is a backup that has stopped services
+    :ivar verdict: of the backup that it has made
     """
 
     application: str
@@ -235,6 +260,9 @@ class Operation:
     ended: float = 0.0
     error: str = ""
     result: tuple[str, ...] = ()
+    is_first: bool = False
+    has_paused: bool = False
+    verdict: Verdict | None = None
 
 
 @dataclass(frozen=True)
@@ -253,6 +281,7 @@ class Protection:
     :ivar target: the address of the repository that its release names; "" for none
     :ivar unreadable: why ``repository`` could not be read for the last backup
     :ivar rewound: by the ids of the volumes that have gone back to an earlier backup than the newest, its time
+    :ivar tried: the digest of the target and the dumps that the last backup has had
     """
 
     application: str
@@ -269,6 +298,7 @@ class Protection:
     target: str = ""
     unreadable: str = ""
     rewound: Mapping[str, float] = field(default_factory=dict)
+    tried: str = ""
 
     @property
     def has_new_target(self) -> bool:

@@ -289,3 +289,42 @@ class DropSnapshots(Call[None]):
     seconds = SLOW_SECONDS
 
     application: str
+
+
+@dataclass(frozen=True)
+class PrepareFreeze(Call[Mapping[str, bool]]):
+    """Copy those of a backup's volumes that no snapshot has, while they are in use.
+
+    Returns for each one that has got a copy whether that is in the pool, where it is going to replace the volume.
+
+    :ivar written: names of the volumes whose writers can be paused; others are not copied
+    :ivar may_enter: names of those that may enter the pool
+    """
+
+    name = "prepare-freeze"
+    seconds = COPY_SECONDS
+    empty = _NOTHING
+
+    application: str
+    volumes: tuple[Volume, ...]
+    written: tuple[str, ...] = ()
+    may_enter: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class FreezeVolumes(Call[tuple[str, ...]]):
+    """Take a backup's snapshot, and complete the copies, to whose volumes nothing writes now.
+
+    Returns the names of the volumes that have neither.
+
+    :ivar prepared: the result of :class:`PrepareFreeze`
+    """
+
+    name = "freeze-volumes"
+    seconds = COPY_SECONDS
+    empty = ()
+
+    application: str
+    token: str
+    volumes: tuple[Volume, ...]
+    prepared: Mapping[str, bool] = field(default_factory=dict)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import io
+import math
 import os
 import posixpath
 import socket
@@ -15,7 +16,7 @@ import subprocess
 import tarfile
 import tempfile
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
@@ -25,31 +26,17 @@ from ..client.session import local_machine_id
 from ..messages.data_calls import POSTGRES, CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
 from ..messages.errors import CtlError
 from ..messages.machine_requests import COPY_SECONDS
-from ..messages.protection import SNAPSHOT, Backup, BackupList, SavedVolume, describe_unreadable
-from ..messages.verdict import time_text
+from ..messages.protection import LIVE, SNAPSHOT, Backup, BackupList, SavedVolume, describe_unreadable
+from ..messages.verdict import Finding, Verdict, time_text
 from ..messages.volumes import covers, outermost
-from . import pool, restic, volume_tasks
+from . import changed_files, frozen, postgres, restic, volume_tasks
 from .dumps import Contents, copy_archive, escape_glob
-from .programs import output, run
+from .programs import output
 from .restic import Listing, Repository
 from .storage import Storage
 
-# The variables are those of the official image.
-_AS_POSTGRES = """set -e
-[ -z "${POSTGRES_USER_FILE:-}" ] || POSTGRES_USER=$(cat "$POSTGRES_USER_FILE")
-[ -z "${POSTGRES_PASSWORD_FILE:-}" ] || POSTGRES_PASSWORD=$(cat "$POSTGRES_PASSWORD_FILE")
-export PGUSER="${PGUSER:-${POSTGRES_USER:-postgres}}" PGPASSWORD="${PGPASSWORD:-${POSTGRES_PASSWORD:-}}"
-sql() { psql --no-psqlrc --no-password -qAt --set=ON_ERROR_STOP=1 --dbname=postgres "$@"; }
-"""
-_FIND_POSTGRES = (
-    _AS_POSTGRES + 'folder=$(sql -c "SHOW data_directory"); cd "$folder" 2>/dev/null && pwd -P || echo "$folder"'
-)
-# An archive on standard output gets its log at the end. The slot keeps that log until then, and ends with the session.
-_DUMP_POSTGRES = (
-    _AS_POSTGRES
-    + """sql -c "SELECT pg_create_physical_replication_slot('flotilla_' || pg_backend_pid(), true, true)" \\
-    -c "\\copy (SELECT 1 WHERE false) TO PROGRAM 'pg_basebackup -w -D - -Ft -X fetch -c fast >&3'" 3>&1 >/dev/null"""
-)
+#: How often files are read at most, while they change.
+READINGS = 3
 
 
 def list_backups(repository: Repository, call: ListBackups) -> BackupList:
@@ -144,12 +131,26 @@ def _save_archive(repository: Repository, container: str, command: str, token: s
     return saved
 
 
-def _save_dump(repository: Repository, dump: Dump, call: SaveVolumes, container: str) -> _SavedDump:
-    folder, command = dump.folder, dump.command
+def _has_snapshot(dump: Dump, folders: Sequence[str], pooled: Collection[str]) -> bool:
+    """Whether the snapshot of these volumes has all data of a dump's container, and so these folders."""
+    is_mounted = all(any(covers(target, one) for target in dump.mounts) for one in folders)
+    return is_mounted and all(source in pooled for source, _subfolder in dump.mounts.values())
+
+
+def _save_dump(
+    repository: Repository, dump: Dump, call: SaveVolumes, container: str, pooled: Collection[str]
+) -> _SavedDump | None:
+    """Save a dump; or none, if the snapshot of the ``pooled`` volumes has to stand for it."""
+    folder, command, tablespaces = dump.folder, dump.command, list[str]()
     try:
         if command == POSTGRES:
-            folder = restic.run(["docker", "exec", container, "sh", "-c", _FIND_POSTGRES]).stdout.strip()
-            command = _DUMP_POSTGRES
+            said = restic.run(["docker", "exec", container, "sh", "-c", postgres.LIST_FOLDERS]).stdout
+            (folder, *tablespaces), command = said.splitlines(), postgres.DUMP
+        # pg_basebackup prints no archive of a server with tablespaces
+        if tablespaces and _has_snapshot(dump, [folder, *tablespaces], pooled):
+            return None
+        if tablespaces:
+            raise CtlError(f"it cannot hold the tablespace {tablespaces[0]}: have that in a volume, and remove dump")
         place = locate_folder(posixpath.normpath(folder), dump.mounts, outermost(one.name for one in call.volumes))
         return _SavedDump(*place, *_save_archive(repository, container, command, call.token))
     except CtlError as error:
@@ -160,44 +161,12 @@ def _find_container(unit: str) -> str:
     return next(iter(output("docker", "ps", "--quiet", f"--filter=label=flotilla.unit={unit}").split()), "")
 
 
-@contextlib.contextmanager
-def _open_folders(call: SaveVolumes, storages: Sequence[Storage]) -> Iterator[dict[str, Path]]:
-    """Yield the folder to read for each volume, by its name."""
-    if call.method == SNAPSHOT:
-        with pool.hold(find_subvolume(storages)) as held:
-            yield {one.name: held.resolve() / one.folder.name for one in storages}
-        return
-    folders, at_rest = {one.name: one.find_files() for one in storages}, [s for s in storages if s.name in call.at_rest]
-    for storage in at_rest:
-        volume_tasks.require_unwritten(storage)
-    if call.since:
-        # A file that a database has mapped changes without a new time. restic reads it again for its new ctime.
-        changed = ("-type", "f", "-newermt", f"@{int(call.since) - 2}", "-execdir", "touch", "-ach", "{}", "+")
-        (output if len(at_rest) == len(storages) else run)("find", *map(str, folders.values()), *changed)
-    else:
-        output("sync", "--file-system", *map(str, folders.values()))
-    yield folders
-    for storage in at_rest:
-        volume_tasks.require_unwritten(storage)
-
-
 def find_subvolume(storages: Sequence[Storage]) -> Path:
     """Return the subvolume of the pool that has all of these volumes. Raises CtlError."""
     subvolume, *others = {one.subvolume for one in storages}
     if subvolume is None or others:
         raise CtlError("its volumes have no snapshots yet: wait until 'flotilla volume ls' shows their standby")
     return subvolume
-
-
-def _list_current(call: SaveVolumes) -> list[Storage]:
-    """Return the outermost volumes that exist. None may have lost its data: it would become the newest backup."""
-    storages = [Storage(one.name) for one in call.volumes]
-    for record, storage in zip(call.volumes, storages, strict=True):
-        if record.used:
-            volume_tasks.require_current(storage, record.generation, call.application)
-        if storage.path:
-            storage.require_one_file_system()
-    return [one for one in storages if one.path and one.name in outermost(record.name for record in call.volumes)]
 
 
 def _measure(storage: Storage, dumps: Sequence[_SavedDump]) -> int:
@@ -207,31 +176,68 @@ def _measure(storage: Storage, dumps: Sequence[_SavedDump]) -> int:
     return files + sum(one.contents.size for one in dumps)
 
 
+def _save_files(
+    repository: Repository,
+    token: str,
+    folders: Mapping[str, Path],
+    live: Collection[str],
+    dumps: Collection[_SavedDump],
+) -> tuple[str, dict[str, list[str]]]:
+    """Save the files, and again while some change in place. Returns the snapshot's id, and those that still do.
+
+    :param live: the names of the volumes whose folders may change
+    """
+    replaced = {name: [pattern for one in dumps if one.volume == name for pattern in one.patterns] for name in folders}
+    without = [f"{restic.format_path(name)}/{pattern}" for name in folders for pattern in replaced[name]]
+    begun = math.inf
+    for _reading in range(READINGS):
+        since = changed_files.begin_watching(folders[name] for name in live)
+        begun, snapshot = min(begun, since), repository.save_files(folders, token, without)
+        changed = {name: changed_files.list_changed(folders[name], since, begun, replaced[name]) for name in live}
+        if not any(changed.values()):
+            break
+    return snapshot, changed
+
+
+def judge_volume(name: str, method: str, has_dump: bool, changed: Sequence[str] | None, now: float) -> Verdict:
+    """Return what is known of a volume's part of a backup. Pure.
+
+    :param changed: the files that changed in place while they were last read; None if a snapshot or a copy was read
+    """
+    if not changed:
+        files = "the files are from one moment" if changed is None else "no file changed while it was read"
+        return Verdict(Finding.PROVED, f"the dump is whole, and {files}" if has_dump else files, now)
+    fix = "give its service a dump, or set backup's stop: true in place of all dumps"
+    if method != LIVE:
+        fix = f"make room for a copy in {frozen.COPIES}, stop what else writes to it, or give its service a dump"
+    evidence = f"{changed[0]} in {name} changed each time that it was read, so a database there may not start: {fix}"
+    return Verdict(Finding.UNKNOWN, evidence, now)
+
+
 def save_volumes(repository: Repository, call: SaveVolumes) -> Backup:
     """Save the dumps, and then the files; return this machine's part of the backup."""
-    with volume_tasks.supersede(f"backup of {call.application}"):
+    with frozen.work_alone(call.application):
         begun = time.time()
-        if not (storages := _list_current(call)):
-            return Backup(begun)
-        os.nice(0 if call.since else 10)  # services wait for the second pass
+        if not (storages := frozen.list_current(call.application, call.volumes)):
+            return Backup(begun, SNAPSHOT)
+        os.nice(10)
         containers = {one.unit: _find_container(one.unit) for one in call.dumps}
-        saved = (_save_dump(repository, one, call, containers[one.unit]) for one in call.dumps if containers[one.unit])
+        pooled = [one.name for one in frozen.list_pooled(call.application, storages)]
+        running = (one for one in call.dumps if containers[one.unit])
+        saved = filter(None, (_save_dump(repository, one, call, containers[one.unit], pooled) for one in running))
         dumps = {(one.volume, one.path): one for one in saved}.values()
-        for dump in (one for one in call.dumps if not containers[one.unit]):
-            for source, _subfolder in dump.mounts.values():  # its files are read instead
-                volume_tasks.require_unwritten(Storage(source))
-        without = [f"{restic.format_path(one.volume)}/{pattern}" for one in dumps for pattern in one.patterns]
-        with _open_folders(call, storages) as folders:
-            snapshot = repository.save_files(folders, call.token, without)
-        if started := [unit for unit, container in containers.items() if not container and _find_container(unit)]:
-            raise CtlError(f"{started[0]} has started while its files were read in place of a dump: back it up again")
+        with frozen.open_frozen(call.application, call.volumes, "" if call.method == LIVE else call.token) as held:
+            live = {one.name: one.find_files() for one in storages if one.name not in held}
+            snapshot, changed = _save_files(repository, call.token, held | live, live, dumps)
     records = {one.name: one for one in call.volumes}
     volumes = []
     for one in storages:
         record, own = records[one.name], [dump for dump in dumps if dump.volume == one.name]
-        size, parts = 0 if call.since else _measure(one, own), {dump.path: dump.snapshot for dump in own}
-        volumes.append(SavedVolume(one.name, record.machine, record.id, size, snapshot, parts))
-    return Backup(begun, volumes=tuple(volumes), local_to=volumes[0].machine * repository.is_on_own_disk)
+        verdict = judge_volume(one.name, call.method, bool(own), changed.get(one.name), time.time())
+        parts = {dump.path: dump.snapshot for dump in own}
+        volumes.append(SavedVolume(one.name, record.machine, record.id, _measure(one, own), snapshot, parts, verdict))
+    method = LIVE if dumps or live else SNAPSHOT
+    return Backup(begun, method, tuple(volumes), local_to=volumes[0].machine * repository.is_on_own_disk)
 
 
 def _list_parts(backups: Sequence[Backup]) -> set[str]:
@@ -241,15 +247,16 @@ def _list_parts(backups: Sequence[Backup]) -> set[str]:
 def choose_expired(backups: Sequence[Backup], keep_from: float) -> list[Backup]:
     """Return those of the backups, the oldest first, that no restore to a time after ``keep_from`` needs.
 
-    The last backup of each volume stays, and so do all that share no volume with the newest: they are of data that
-    the application has lost, or of another cluster.
+    The last backup of each volume stays, and its last one without a doubt. So do all that share no volume with the
+    newest: they are of data that the application has lost, or of another cluster.
     """
 
-    def identify(backup: Backup) -> set[object]:
-        return {one.id or (one.machine, one.name) for one in backup.volumes}
+    def identify(backup: Backup) -> dict[object, bool]:
+        return {one.id or (one.machine, one.name): bool(one.doubt) for one in backup.volumes}
 
-    own = [one for one in backups if identify(one) & identify(backups[-1])]
+    own = [one for one in backups if identify(one).keys() & identify(backups[-1])]
     last = {key: one.number for one in own for key in identify(one)}
+    last |= {(key,): one.number for one in own for key, has_doubt in identify(one).items() if not has_doubt}
     return [one for one in [one for one in own if one.time <= keep_from][:-1] if one.number not in last.values()]
 
 

@@ -38,7 +38,7 @@ from ..messages.data_calls import (
 from ..messages.errors import CtlError
 from ..messages.image_names import kept_name
 from ..messages.volumes import OWNER_LABEL, UNRECORDED, VOLUME_NAME, Marker, is_folder, is_old_copy, size_text
-from . import pool
+from . import frozen, pool
 from .foreign_containers import is_foreign
 from .images import images
 from .programs import output, reason, run
@@ -88,6 +88,7 @@ def list_data(call: ListData) -> Inventory:
         size = one.size(math.ceil(seconds)) if call.measure and seconds > 0 and one.is_plain else 0
         marker = None if one.has_lost_its_disk() else one.marker()
         found.append(FoundVolume(one.name, marker, one.is_empty(), size, owners.get(one.name, "")))
+    frozen.reclaim()
     pool.reclaim()
     return Inventory(tuple(found), snapshots)
 

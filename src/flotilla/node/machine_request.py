@@ -228,6 +228,13 @@ def _look_at_data(context: Context, call: Call[Any]) -> object:
     return _attempt(context, call, functions[type(call)])
 
 
+def _freeze_volumes(context: Context, call: Call[Any]) -> object:
+    from . import frozen
+
+    functions: _Functions = {volumes.PrepareFreeze: frozen.prepare, volumes.FreezeVolumes: frozen.freeze}
+    return _attempt(context, call, functions[type(call)])
+
+
 def _use_repository(context: Context, call: Call[Any]) -> object:
     from . import backups, restic
 
@@ -315,6 +322,7 @@ HANDLERS: Mapping[type[Call[Any]], Callable[[Context, Any], object]] = {
     **dict.fromkeys((volumes.EnterPool, volumes.SendSnapshot, volumes.ReceiveSnapshot), _work_on_snapshots),
     **dict.fromkeys((volumes.PromoteSnapshot, volumes.DropSnapshots), _work_on_snapshots),
     **dict.fromkeys((data.ListData, data.CheckStandbys, data.HashSnapshot), _look_at_data),
+    **dict.fromkeys((volumes.PrepareFreeze, volumes.FreezeVolumes), _freeze_volumes),
     **dict.fromkeys((data.ListBackups, data.SaveVolumes, data.CommitBackup, data.CheckRepository), _use_repository),
     **dict.fromkeys((data.StageVolumes, data.InstallVolumes, data.DiscardStaged), _fill_volumes),
 }

@@ -230,12 +230,17 @@ def find_snapshot(application: str, name: str = "") -> Snapshot:
     raise CtlError(f"no longer has that standby copy of {application}: see 'flotilla volume ls'")
 
 
+def take_snapshot(subvolume: Path, name: str) -> Path:
+    """Make a read-only snapshot beside a subvolume, in place of any of that name, and return it."""
+    delete(snapshot := subvolume.with_name(name))
+    output("btrfs", "--quiet", "subvolume", "snapshot", "-r", str(subvolume), str(snapshot))
+    return snapshot
+
+
 @contextlib.contextmanager
 def hold(subvolume: Path) -> Iterator[Path]:
     """Yield a read-only snapshot that lasts as long as the block. Nothing of it is in the page cache."""
-    held = subvolume.with_name(f"{_HELD}{os.getpid()}")
-    delete(held)
-    output("btrfs", "--quiet", "subvolume", "snapshot", "-r", str(subvolume), str(held))
+    held = take_snapshot(subvolume, f"{_HELD}{os.getpid()}")
     try:
         yield held
     finally:

@@ -6,35 +6,38 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 from collections.abc import Iterator, Mapping
 
 from ..common.unit.name import expand
 from ..messages.data_calls import POSTGRES, Dump
-from ..messages.protection import LIVE, SNAPSHOT, STOP, without_credentials
+from ..messages.protection import LIVE, SNAPSHOT, STOP
 from ..messages.releases import CREATE, REMOVE, UPDATE, Change
-from ..messages.volumes import covers, is_bind
+from ..messages.volumes import covers, is_bind, is_folder
 from ..spec.deployment import Deployment
 from ..spec.protection import CALENDAR, BackupSettings, VerifySettings
 from ..spec.service import Service
 from .data import data_mounts
 
 
-def has_snapshots(deployment: Deployment) -> bool:
-    """Whether one snapshot has all data of a deployment."""
-    services = deployment.services
-    return any(one.standby for one in services) and not any(one.is_global and data_mounts(one) for one in services)
-
-
 def choose_method(deployment: Deployment) -> str:
-    """Return how the backups of a deployment get their data: SNAPSHOT, STOP or LIVE."""
-    services, stop = deployment.services, deployment.backup and deployment.backup.stop
+    """Return what the backups of a deployment do for their data to be from one moment.
+
+    With STOP all services pause, with SNAPSHOT only those whose data can have no snapshot, and with LIVE none.
+    """
+    stop = deployment.backup and deployment.backup.stop
     if stop:
         return STOP
-    if any(one.dump for one in services):
-        return LIVE
-    if has_snapshots(deployment):
-        return SNAPSHOT
-    return STOP if stop is None else LIVE
+    return LIVE if stop is not None or any(one.dump for one in deployment.services) else SNAPSHOT
+
+
+def digest_settings(deployment: Deployment) -> str:
+    """Return a word for the target and the dumps of a deployment, which only a backup can try; "" without backups."""
+    if deployment.backup is None:
+        return ""
+    settings = [deployment.backup.target, {one.name: one.dump for one in deployment.services if one.dump}]
+    return hashlib.sha256(json.dumps(settings, sort_keys=True).encode()).hexdigest()[:16]
 
 
 def list_dumps(service: Service, unit: str) -> list[Dump]:
@@ -128,29 +131,22 @@ def list_changes(old: Deployment, new: Deployment) -> Iterator[Change]:
 
 def judge(deployment: Deployment, before: Deployment) -> tuple[list[str], list[str]]:
     """Return the errors and the warnings about the backups of a deployment that has its images' volumes."""
-    if (backup := deployment.backup) is None:
+    if deployment.backup is None:
         return [], []
     mounts = [mount for one in deployment.services for mount in data_mounts(one)]
     errors = [] if mounts else ["backup is set, but no service has a volume: add one, or remove backup"]
-    is_new = not before.backup or before.backup.target != without_credentials(backup.target)
-    warnings = [f"the first backup is made at its time ({backup.times}), or by 'flotilla backup'"] if is_new else []
     if before.backup and choose_method(before) == choose_method(deployment):
-        return errors, warnings
-    if backup.stop is None and choose_method(deployment) == STOP:
-        warnings.append(
-            "all services will stop for each backup, while the files that have changed are read: to avoid that add"
-            " standby, or dump for the database, or stop: false if there is none"
-        )
-    dumped = {mount.source for one in deployment.services if one.dump for mount in data_mounts(one)}
-    if (
-        dumped
-        and backup.stop is None
-        and not has_snapshots(deployment)
-        and (live := {one.source for one in mounts} - dumped)
-    ):
-        warnings.append(
-            f"backups read {', '.join(sorted(live))} while services write: a database there needs a dump too"
-        )
+        return errors, []
+    warnings = []
+    if choose_method(deployment) == SNAPSHOT:
+        if folders := {one.source for one in mounts if not one.read_only and (is_folder(one.source) or one.has_device)}:
+            warnings.append(
+                f"{', '.join(sorted(folders))} can have no snapshot, so services pause for each backup, and requests"
+                " wait: use a plain volume, or dump for a database"
+            )
+        had_pool = before.backup or any(one.standby for one in (*before.services, *deployment.services))
+        if not had_pool and any(map(data_mounts, before.services)):
+            warnings.append("the services with data will restart once for the first backup, and requests wait")
     remote = {one.source for service in deployment.services for one in service.config.volumes if not one.is_on_machine}
     warnings += [f"{name} is on a file server, and in no backup: back it up there" for name in sorted(remote)]
     return errors, warnings

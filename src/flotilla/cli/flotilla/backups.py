@@ -76,11 +76,20 @@ def ls_command(context: Context) -> int:
         err(f"warning: backups may be missing from this list, as {listing.warning}")
     backups = listing.backups
     rows = [
-        [time_text(one.time), one.release, one.method, size_text(one.size), ", ".join(one.describe()["volumes"])]
+        [
+            time_text(one.time),
+            one.release,
+            one.method,
+            one.verdict.finding.value if one.verdict else "-",
+            size_text(one.size),
+            ", ".join(one.describe()["volumes"]),
+        ]
         for one in backups
     ]
     print_records(
-        context, [one.describe() for one in backups], [["TIME", "RELEASE", "METHOD", "SIZE", "VOLUMES"], *rows]
+        context,
+        [one.describe() for one in backups],
+        [["TIME", "RELEASE", "METHOD", "VERDICT", "SIZE", "VOLUMES"], *rows],
     )
     return 0
 

@@ -9,21 +9,29 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import TypeVar
 
 from ...messages.data_calls import CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
-from ...messages.machine_requests import MachineRequest
-from ...messages.protection import CHECK, LIVE, SNAPSHOT, STOP, Backup, Protection
+from ...messages.machine_requests import Call, MachineRequest
+from ...messages.protection import CHECK, LIVE, SNAPSHOT, STOP, Backup, BackupList, Protection
 from ...messages.verdict import time_text
+from ...messages.volume_calls import FreezeVolumes, PrepareFreeze
 from ...messages.volumes import Volume, advise_on_loss, size_text
-from ...plan.backups import choose_method, has_snapshots, list_dumps
+from ...plan.backups import choose_method, digest_settings, list_dumps
+from ...store.model import Unit
 from ..data.inventory import list_global_data
 from ..data.migrations import list_applied
 from ..data.users import Users
 from ..data.volume_store import VolumeStore
 from ..data.work import WorkError, run_together
 from ..releases.observe import stored_units
+from .backup_pause import choose_paused, mounts, order_machines
 from .requests import rank_readers
 from .run import Run
+
+T = TypeVar("T")
+#: Seconds for which a first backup waits for volumes that no service has used yet.
+CONFIRMATION_SECONDS = 15.0
 
 
 def compute_keep_from(record: Protection, seconds: int, now: float) -> float:
@@ -64,14 +72,10 @@ def _list_calls(run: Run) -> dict[str, SaveVolumes]:
         if run.records.is_gone(machine):
             hint = f"switch it on, or {advise_on_loss(own[0].name, run.name)}"
             raise WorkError(f"{run.records.host_name(machine)} is not present: {hint}")
-        # the services of other applications go on writing
-        alone = (one.name for one in own if all(users.units[name].application == run.name for name in users.of([one])))
         method, volumes = choose_method(run.deployment), tuple(replace(one.identity, used=one.used) for one in own)
-        method = SNAPSHOT if method == LIVE and has_snapshots(run.deployment) else method  # for the files beside a dump
-        call = SaveVolumes(
+        calls[machine] = SaveVolumes(
             run.deployment.backup_settings, run.name, run.token, method, volumes, _list_dumps(run, machine)
         )
-        calls[machine] = replace(call, at_rest=tuple(alone)) if method == STOP else call
     return calls
 
 
@@ -83,38 +87,94 @@ def _find_move(run: Run, volumes: Sequence[Volume]) -> str:
     return next((f"{name} has moved meanwhile: back it up again" for name in moved), "")
 
 
-async def _save(run: Run, calls: Mapping[str, SaveVolumes]) -> list[Backup]:
-    volumes = [one for call in calls.values() for one in call.volumes]
+async def _ask_all(run: Run, calls: Mapping[str, Call[T]], volumes: Sequence[Volume]) -> dict[str, T]:
+    """Return the result of each machine's call, unless one of the volumes moves meanwhile."""
     work = run_together(*(run.worker.call(machine, call) for machine, call in calls.items()))
-    return await run.worker.watching(work, lambda: _find_move(run, volumes))
+    return dict(zip(calls, await run.worker.watching(work, lambda: _find_move(run, volumes)), strict=True))
+
+
+def _list_volumes(calls: Mapping[str, SaveVolumes]) -> list[Volume]:
+    return [one for call in calls.values() for one in call.volumes]
+
+
+def _list_writers(run: Run, volume: Volume) -> list[Unit]:
+    return [one for one in run.list_units() if mounts(run.deployment, one, volume.name, only_writable=True)]
+
+
+def _plan_copies(run: Run, volumes: Sequence[Volume]) -> PrepareFreeze:
+    """A standby brings its volumes into the pool by itself, and those that others have too stay where they are."""
+    users = Users(run.records)
+    own = (
+        one.name
+        for one in volumes
+        if one.name not in run.deployment.external
+        and users.protection(one) is None
+        and all(users.units[name].application == run.name for name in users.list_all_users(one))
+    )
+    return PrepareFreeze(
+        run.name, tuple(volumes), tuple(one.name for one in volumes if _list_writers(run, one)), tuple(own)
+    )
+
+
+async def _pause(run: Run, calls: Mapping[str, SaveVolumes], method: str) -> dict[str, Mapping[str, bool]]:
+    """Have machines copy what no snapshot has, and then stop its writers. Returns what each one has prepared."""
+    await run.note(progress="Preparing the snapshots")
+    plans = {machine: _plan_copies(run, call.volumes) for machine, call in calls.items()}
+    prepared = await _ask_all(run, plans, _list_volumes(calls))
+    copied = {pair for own in prepared.values() for pair in own.items()}
+
+    def choose() -> list[Unit]:
+        return run.list_units() if method == STOP else choose_paused(run.deployment, run.list_units(), copied)
+
+    if choose():
+        await run.await_jobs(choose)
+        await run.await_release()
+        run.were_down = {one.name for one in stored_units(run.records, [run.name]) if not one.up}
+        await run.stop_services(choose)
+        await run.note(progress="Copying what has changed meanwhile", has_paused=True)
+    return prepared
+
+
+async def _freeze(run: Run, calls: Mapping[str, SaveVolumes], prepared: Mapping[str, Mapping[str, bool]]) -> bool:
+    """Have the machines take their snapshots and last copies, and return whether these have all data."""
+    writers = {one: [unit for own in call.volumes for unit in _list_writers(run, own)] for one, call in calls.items()}
+    left: list[str] = []
+    for step in [list(calls)] if run.operation.stopped else order_machines(run.deployment, writers):
+        own = {one: FreezeVolumes(run.name, run.token, calls[one].volumes, prepared.get(one, {})) for one in step}
+        for names in (await _ask_all(run, own, _list_volumes(calls))).values():
+            left += names
+    return not left
+
+
+async def _resume(run: Run) -> None:
+    try:
+        if run.operation.stopped:
+            await run.start_services()
+    except WorkError as error:  # the backup is good all the same
+        await run.note(error=str(error))
 
 
 async def _save_parts(run: Run, calls: Mapping[str, SaveVolumes], method: str) -> Backup:
-    """Have the machines save their data. For a stop they first save all while it runs, so that little is left."""
-    await run.note(progress="Saving the data")
-    first: list[Backup] = []
-    if method == STOP:
-        first = await _save(run, {machine: replace(call, method=LIVE, at_rest=()) for machine, call in calls.items()})
-        begun = {machine: part.time for machine, part in zip(calls, first, strict=True)}
-        run.were_down = {one.name for one in stored_units(run.records, [run.name]) if not one.up}
-        await run.stop_services()
-        # a release may have added volumes meanwhile
-        calls = {one: replace(call, since=begun.get(one, 0)) for one, call in _list_calls(run).items()}
-        await run.note(progress="Saving what has changed meanwhile")
-    history = run.records.applications.get(run.name)
+    """Have the machines save their data. What was paused runs again before that, unless ``stop`` needs it at rest."""
+    prepared = {} if method == LIVE else await _pause(run, calls, method)
+    calls = _list_calls(run)  # a release may have added volumes meanwhile
+    calls = {machine: replace(call, method=method) for machine, call in calls.items()}
+    history, is_paused = run.records.applications.get(run.name), bool(run.operation.stopped)
     backup = Backup(time.time(), method, (), history.base[1] if history else 0, list_applied(run.records, run.name))
-    parts = await _save(run, calls)
-    sizes = {(one.machine, one.name): one.size for part in first for one in part.volumes}
-    volumes = tuple(
-        replace(v, size=v.size or sizes.get((v.machine, v.name), 0)) for part in parts for v in part.volumes
-    )
-    if not volumes:
+    if method != LIVE and (await _freeze(run, calls, prepared) or method != STOP):
+        await _resume(run)
+    await run.note(progress="Saving the data")
+    parts = (await _ask_all(run, calls, _list_volumes(calls))).values()
+    await _resume(run)
+    if not (volumes := tuple(one for part in parts for one in part.volumes)):
         raise WorkError("none of its volumes exists yet: see 'flotilla ps'")
-    return replace(backup, volumes=volumes, local_to=max(part.local_to for part in parts))
+    if method != STOP:
+        method = LIVE if any(part.method == LIVE for part in parts) else STOP if is_paused else SNAPSHOT
+    return replace(backup, method=method, volumes=volumes, local_to=max(part.local_to for part in parts))
 
 
-async def _open_repository(run: Run, machine: str, call: ListBackups) -> str:
-    """Return the address of a repository that takes a backup, and record whether the earlier ones can be read."""
+async def _open_repository(run: Run, machine: str, call: ListBackups) -> BackupList:
+    """Return what a repository has that takes a backup, and record whether the earlier ones can be read."""
     try:
         listing = await run.worker.call(machine, call)
     except WorkError:
@@ -123,36 +183,52 @@ async def _open_repository(run: Run, machine: str, call: ListBackups) -> str:
             await run.change(lambda record: replace(record, unreadable="; ".join(report.errors)))
         raise
     await run.change(lambda record: replace(record, unreadable=""))
-    return listing.address
+    return listing
+
+
+def _list_recorded(run: Run) -> list[Volume]:
+    return [one for one in Users(run.records).list_data(run.name) if one.key in run.records.volumes]
+
+
+def _is_of_other_data(listing: BackupList, volumes: Sequence[Volume]) -> bool:
+    """Whether a repository has backups, and none of these volumes: as on a new cluster, before the restore."""
+    saved = {one.id for backup in listing.backups for one in backup.volumes if one.id}
+    return bool(listing.backups) and saved.isdisjoint(one.id for one in volumes)
 
 
 async def make_backup(run: Run) -> None:
     """Back up all data of an application, and remove the backups that have expired."""
     await run.start_services()  # an earlier leader may have stopped them
+    if run.operation.is_first:  # a volume has its id once it is confirmed
+        await run.wait_until(lambda: all(one.used for one in _list_recorded(run)), CONFIRMATION_SECONDS)
     await run.await_release()
     if (settings := run.deployment.backup) is None:
         raise WorkError("it no longer asks for backups")
     await _find_global_data(run)
     calls, file = _list_calls(run), run.deployment.backup_settings
-    known = run.record.get_repository_in_use(one for call in calls.values() for one in call.volumes)
-    address = await _open_repository(run, min(calls), ListBackups(file, prepare=True, known=known))
+    known, tried = run.record.get_repository_in_use(_list_volumes(calls)), digest_settings(run.deployment)
+    listing = await _open_repository(run, min(calls), ListBackups(file, prepare=True, known=known))
+    address = listing.address
+    if run.operation.is_first and address != known and _is_of_other_data(listing, _list_volumes(calls)):
+        # a restore takes the newest backup, which must not be one of empty volumes
+        await run.change(lambda record: replace(record, tried=tried))
+        await run.note(result=(f"{address} has backups of other data, so the first backup waits for its time.",))
+        return
     backup = await _save_parts(run, calls, choose_method(run.deployment))
-    try:
-        await run.start_services()
-    except WorkError as error:  # the backup is good all the same
-        await run.note(error=str(error))
     keep_from = compute_keep_from(run.record, settings.keep_seconds or 0, backup.time)
     warning = await run.worker.call(min(calls), CommitBackup(file, run.token, backup, keep_from))
     ended = {kind: one for kind, one in run.record.ended.items() if kind != CHECK or address == run.record.repository}
     await run.change(
-        lambda record: replace(record, backup=backup, repository=address, warning=warning, ended=ended, rewound={})
+        lambda record: replace(
+            record, backup=backup, repository=address, warning=warning, ended=ended, rewound={}, tried=tried
+        )
     )
     names = ", ".join(sorted({one.name for one in backup.volumes}))
     result = [f"The backup of {time_text(backup.time)} is in {address}: {names} ({size_text(backup.size)})."]
     result += [f"warning: it is on the disk of {run.records.host_name(backup.local_to)}, and lost with it"] * bool(
         backup.local_to
     )
-    await run.note(result=(*result, *[f"warning: {warning}"] * bool(warning)))
+    await run.note(result=(*result, *[f"warning: {warning}"] * bool(warning)), verdict=backup.verdict)
 
 
 async def check_repository(run: Run) -> None:

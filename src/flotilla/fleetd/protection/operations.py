@@ -22,7 +22,7 @@ from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.protection import CHECK, MIGRATE, RESTORE, STOP, VERIFY, Operation, Protection
 from ...messages.releases import Application
 from ...messages.volumes import BACKUP, STANDBY
-from ...plan.backups import choose_method
+from ...plan.backups import digest_settings
 from ...runtime.tasks import cancel_and_wait
 from ...spec.deployment import Deployment
 from ..data.migrations import has_stopped_service, list_pending
@@ -43,16 +43,19 @@ from .run import InterruptedOperationError, Run
 log = logging.getLogger(__name__)
 LOOK_SECONDS = 1.0  # least time between two looks at what is due
 CHECK_SECONDS = 30 * 86400.0
-#: Seconds after which an operation that has failed is tried again; for STOP, a backup that stops the services.
+#: Seconds after which an operation that has failed is tried again; for STOP, a backup that has stopped services.
 RETRY = {BACKUP: 300.0, STOP: 3600.0, CHECK: 86400.0, MIGRATE: 300.0}
 REMOVAL_RETRY = 60.0
+#: ``Protection.tried`` before the first backup.
+UNTRIED = "-"
 
 
 class Schedule(NamedTuple):
     """What a release asks for: a calendar event for each kind of operation that applies, "" if only on request."""
 
     events: Mapping[str, str]
-    stops: bool = False
+    settings: str = ""
+    """The digest of the backups' target and dumps."""
     target: str = ""
     """The address of the repository."""
 
@@ -63,12 +66,23 @@ def read_schedule(deployment: Deployment) -> Schedule:
     events = {BACKUP: deployment.backup.times, CHECK: "", VERIFY[BACKUP]: times} if deployment.backup else {}
     events |= {VERIFY[STANDBY]: times} if any(one.standby for one in deployment.services) else {}
     address = deployment.backup.locate_repository(deployment.name) if deployment.backup else ""
-    return Schedule(events, choose_method(deployment) == STOP, address)
+    return Schedule(events, digest_settings(deployment), address)
 
 
 def awaits_data(records: ClusterRecords, application: str) -> bool:
     """Whether a volume that an application's services use is lost, or moving."""
     return any(is_lost(one, records) or one.is_stopped for one in Users(records).list_data(application))
+
+
+def needs_first_backup(records: ClusterRecords, record: Protection, schedule: Schedule) -> bool:
+    """Whether no backup has tried the target and the dumps of an application, and one could now."""
+    if record.tried == schedule.settings or awaits_data(records, record.application):
+        return False
+    users = Users(records)
+    own = users.protected.get(record.application)
+    if own and not (own.copy and own.copy.is_of(own.volumes)):  # its volumes may be entering the pool
+        return False
+    return any(one.used or one.key in records.found for one in users.list_data(record.application))
 
 
 def is_suspect(record: Protection) -> bool:
@@ -87,10 +101,10 @@ def find_base(record: Protection, kind: str, now: float) -> float:
     return max((one for one in times if one <= now), default=0)
 
 
-def delay_retry(record: Protection, kind: str, due: float, stops: bool) -> float:
+def delay_retry(record: Protection, kind: str, due: float) -> float:
     """Return when an operation begins that is due at a time: not soon after it has failed."""
     last = record.ended.get(kind)
-    pause = RETRY.get(STOP if kind == BACKUP and stops else kind, 0)
+    pause = RETRY.get(STOP if last and last.has_paused else kind, 0)
     return max(due, last.ended + pause) if last and last.error else due
 
 
@@ -238,7 +252,7 @@ class Operations:
             if end > time.time():
                 if record.backup:  # a global service's volume has no id, so a new one would count as being in it
                     await write_protection(
-                        self._worker.etcd, records, replace(record, backup=None), [self._leader.guard]
+                        self._worker.etcd, records, replace(record, backup=None, tried=""), [self._leader.guard]
                     )
                 return end
             await self._worker.etcd.txn([self._leader.guard, e.if_mod(key, record.revision)], [e.op_delete(key)])
@@ -271,12 +285,21 @@ class Operations:
         ended = {kind: one for kind, one in stored.ended.items() if kind in kinds}
         is_new = BACKUP in schedule.events and not stored.backup_due
         record = replace(stored, ended=ended, since=(now if is_new else stored.since or now) if schedule.events else 0)
-        record = replace(record, target=schedule.target)
+        # Release 5.0.0 has noted nothing. An upgrade begins no backup, which may stop services.
+        record = replace(
+            record, target=schedule.target, tried=stored.tried or (UNTRIED if is_new else schedule.settings)
+        )
         due = await self._list_due(record, schedule, now)
         record = replace(record, backup_due=due.get(BACKUP, 0))
-        times = {kind: delay_retry(record, kind, moment, schedule.stops) for kind, moment in due.items()}
+        is_first = due.get(BACKUP, 0) > now and needs_first_backup(records, record, schedule)
+        due |= {BACKUP: 0.0} if is_first else {}
+        releases = records.applications[name].releases if name in records.applications else ()
+        times = {kind: delay_retry(record, kind, moment) for kind, moment in due.items()}
+        # the release may have mended what has made the last one fail
+        if is_first and BACKUP in ended and any(one.created > ended[BACKUP].begun - 1 for one in releases):
+            times[BACKUP] = 0
         if kind := next((kind for kind, moment in times.items() if moment <= now), ""):
-            operation = Operation(name, kind, secrets.token_hex(8), now)
+            operation = Operation(name, kind, secrets.token_hex(8), now, is_first=is_first and kind == BACKUP)
             record = record if judge_operation(records, operation).obstacle else begin(record, operation)
         if record != stored and stored == records.get_protection(name):
             await write_protection(self._worker.etcd, records, record, [self._leader.guard])

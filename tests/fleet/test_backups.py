@@ -1,0 +1,144 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""When backups begin, what they pause, and their verdicts, with real leaders; machines only pretend to copy."""
+
+import json
+import time
+
+import pytest
+from release_cluster import SECONDS
+from shop import Shop
+from support.wait import wait
+from test_operations import BACKUP, DB, await_first_backup, holding, read_record
+
+from flotilla import etcd as e
+from flotilla.fleetd.host.systemd import ActiveState
+from flotilla.fleetd.protection.requests import Requests
+from flotilla.messages.protection import Backup, OperationRequest, SavedVolume
+
+WEB, SITE, READER, JOB = "shop-web@1.service", "shop-site@1.service", "shop-reader@1.service", "shop-job.service"
+FREEZE, SAVE = ("a", "freeze-volumes", False), ("a", "save-volumes", False)
+SERVICES = {
+    "db": {"image": "db", "volumes": ["data:/data"]},
+    "web": {"image": "web", "depends_on": ["db"]},
+    "reader": {"image": "reader", "volumes": ["data:/data:ro"]},
+    "site": {"image": "site"},
+    "job": {"image": "job", "depends_on": ["db"]},
+}
+# As commit b1937c31 has stored it, for an application whose first backup is yet to come.
+OLD_RECORD = '{"application": "shop", "since": %d, "backup_due": %d, "target": "sftp:b:/b/shop"}'
+
+
+def deploy(shop: Shop, services=SERVICES, **ours) -> None:
+    ours = {"backup": BACKUP, "job": {"schedule": "daily"}, **ours}
+    file = {"name": "shop", "services": services, "volumes": {"data": None, "more": None}, "x-flotilla": ours}
+    (shop.folder / "compose.yaml").write_text(json.dumps(file))
+    shop.ok("up")
+
+
+@pytest.fixture
+def saved(shop: Shop) -> Shop:
+    shop.cluster.volumes["a"] = {"shop_data"}
+    deploy(shop)
+    await_first_backup(shop)
+    return shop
+
+
+def list_down(shop: Shop) -> set[str]:
+    return {DB, WEB, SITE, READER} - shop.cluster.running().keys()
+
+
+def count_backups_soon(shop: Shop) -> int:
+    time.sleep(30)
+    return len(shop.cluster.backups)
+
+
+def test_a_default_backup_stops_nothing(saved: Shop) -> None:
+    saved.ok("backup")
+    listed = json.loads(saved.ok("backup", "ls", "--format=json"))
+    assert [(one["method"], one["verdict"]["finding"]) for one in listed] == [("snapshot", "proved")] * 2
+    assert [saved.starts(name) for name in (DB, WEB, SITE, READER)] == [1] * 4
+
+
+def test_without_a_snapshot_the_writers_and_their_dependants_pause_for_the_copy_alone(saved: Shop) -> None:
+    saved.cluster.unpooled = {"shop_data"}
+    with holding(saved, "backup", FREEZE):
+        assert list_down(saved) == {DB, WEB}
+        saved.cluster.held.add(SAVE)
+        saved.cluster.held.remove(FREEZE)
+        wait("the upload", SECONDS, lambda: SAVE in saved.cluster.tasks)
+        assert list_down(saved) == set()
+    assert saved.cluster.backups[-1].method == "stop"
+
+
+def test_with_stop_all_services_pause(saved: Shop) -> None:
+    deploy(saved, backup={**BACKUP, "stop": True})
+    with holding(saved, "backup", FREEZE):
+        assert list_down(saved) == {DB, WEB, SITE, READER}
+
+
+def test_a_backup_that_has_to_pause_waits_for_a_long_run_of_a_job(saved: Shop) -> None:
+    cluster = saved.cluster
+    (systemd,) = (one.systemd for one in cluster.machines if JOB in one.agent.local)
+    systemd.starting.add(JOB)
+    cluster.call(lambda: systemd.on_state(JOB, ActiveState("", "activating", "start")))
+    wait("the run", SECONDS, lambda: cluster.run(cluster.api.states(unit=JOB))[0].sub == "start")
+    cluster.unpooled = {"shop_data"}
+    cluster.run(
+        Requests(cluster.api.etcd, cluster.api.keys, cluster.api.ask).submit(
+            OperationRequest("shop", "backup", "0" * 16)
+        )
+    )
+    time.sleep(200)
+    assert (read_record(saved).operation.progress, list_down(saved)) == ("Waiting for the end of the job job", set())
+    systemd.starting.clear()
+    cluster.call(lambda: systemd.on_state(JOB, ActiveState("", "inactive", "dead")))
+    saved.await_operation()
+    assert len(cluster.backups) == 2
+
+
+def test_the_machine_of_a_database_takes_its_snapshot_before_that_of_the_uploads(shop: Shop) -> None:
+    shop.cluster.volumes |= {"a": {"shop_more"}, "c": {"shop_data"}}
+    deploy(shop, {**SERVICES, "web": {**SERVICES["web"], "volumes": ["more:/uploads"]}})
+    await_first_backup(shop)
+    with holding(shop, "backup", ("c", *FREEZE[1:])):
+        time.sleep(5)
+        assert FREEZE not in shop.cluster.tasks
+    assert FREEZE in shop.cluster.tasks
+
+
+def test_a_backup_follows_the_first_release_and_each_change_of_dump_or_target(saved: Shop) -> None:
+    assert saved.cluster.backups[0].volumes[0].id
+    deploy(saved, {**SERVICES, "site": {"image": "site:2"}}, backup={**BACKUP, "keep": "3d"})
+    assert count_backups_soon(saved) == 1
+    saved.cluster.failures = {SAVE: "the dump has failed"}
+    deploy(saved, db={"dump": {"/data": "wrong"}})
+    assert wait("the notice", SECONDS, saved.list_data_notices) == [
+        "shop: the backup has failed: core-a: the dump has failed"
+    ]
+    saved.cluster.failures = {}
+    deploy(saved, db={"dump": "postgres"})
+    assert (count_backups_soon(saved), saved.list_data_notices()) == (2, [])
+    deploy(saved, db={"dump": "postgres"}, backup={**BACKUP, "target": "sftp:c:/c"})
+    assert count_backups_soon(saved) == 3
+
+
+def test_an_upgrade_begins_no_backup(saved: Shop) -> None:
+    api, record = saved.cluster.api, read_record(saved)
+    old = OLD_RECORD % (record.since, record.backup_due)
+    saved.cluster.run(api.etcd.txn([], [e.op_put(api.keys.protection("shop"), old)]))
+    saved.ok("up")
+    assert count_backups_soon(saved) == 1
+    deploy(saved, db={"dump": "postgres"})
+    assert count_backups_soon(saved) == 2
+
+
+def test_empty_volumes_do_not_become_the_newest_backup_of_a_cluster_that_was_lost(shop: Shop) -> None:
+    shop.cluster.backups.append(Backup(1, "stop", (SavedVolume("shop_data", "lost", "other id"),)))
+    shop.cluster.volumes["a"] = {"shop_data"}
+    deploy(shop)
+    await_first_backup(shop)
+    assert (count_backups_soon(shop), shop.list_data_notices()) == (1, [])
+    assert [one["verdict"] for one in json.loads(shop.ok("backup", "ls", "--format=json"))] == [None]
