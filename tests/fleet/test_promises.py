@@ -212,6 +212,13 @@ async def test_the_promiser_follows_the_copy_and_a_dead_one_holds_nothing_up(tri
     await trio.time_failover(FAILOVER)
 
 
+async def test_a_machine_without_a_certificate_names_no_promiser(trio: Trio) -> None:
+    trio.home.holder._certificate = ""
+    records = trio.third.leader.records
+    await wait_async("an empty record", LOOK_SECONDS + 1, lambda: not records.promisers[trio.home.id].by_unit)
+    assert not trio.list_promisers()
+
+
 async def test_a_frozen_machine_promises_nothing(trio: Trio) -> None:
     trio.standby.etcd.cluster.refusal = "etcd is another one"
     trio.cut()

@@ -102,6 +102,28 @@ def test_a_database_outlasts_a_lost_quorum_until_the_promises_are_cut(shop: Shop
     assert (wait("the ledger", 90, lambda: try_saying(lab, "6")), shop.host()) == ("6", home)
 
 
+def test_a_database_is_fenced_when_fleetd_hangs_or_does_not_start_again_under_a_promise(shop: Shop, lab: Lab) -> None:
+    home, _standby = deploy(shop, lab)
+    hang = "[Service]\nExecStart=\nExecStart=/bin/sleep 1000\n"
+    faults = {
+        "systemctl kill --kill-whom=main --signal=STOP fleet": "",
+        f"install -D -m 644 /dev/stdin {DROPIN} && systemctl daemon-reload && systemctl restart --no-block fleet": hang,
+    }
+    for fault, dropin in faults.items():
+        with without_quorum(lab):
+            time.sleep(FAILOVER)
+            assert find_process(lab, home)
+            try:
+                lab.on(home, fault, stdin=dropin)
+                # the old fleetd goes on asking while it waits for etcd; the limit is below that of a start, 50 s
+                wait("the stop", 35, lambda: not find_process(lab, home), pause=0.5)
+            finally:
+                if dropin:
+                    lab.on(home, f"rm {DROPIN} && systemctl daemon-reload && systemctl restart fleet")
+        assert wait("the ledger", 90, lambda: try_saying(lab, "6")) == "6"
+        wait("its promiser", 30, lambda: "db@1" in lab.on(home, "cat /run/fleet/agent/held.json"))
+
+
 def try_saying(lab: Lab, line: str) -> str:
     try:
         return say(lab, line)

@@ -96,10 +96,7 @@ def judge(services: Sequence[Service], state: ClusterState) -> tuple[list[str], 
         if (needs := requirements(unit.name, unit.options)).standby
         for name in needs.data
     }
-    warning = (
-        f"for the standby, {', '.join(fenced)} will restart once after the release, and from then on stop whenever the"
-        " machine is cut off or etcd has no quorum"
-    )
+    warning = f"for the standby, {', '.join(fenced)} will restart once after the release"
     if fenced and not had and 0 < state.etcd_members < 3:
         found.append(
             f"standby needs three members of etcd, as no failover is made without a quorum, and there"

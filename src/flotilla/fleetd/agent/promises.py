@@ -71,7 +71,10 @@ def _decode_machines(prefix: str, kvs: Iterable[e.KV]) -> dict[str, Machine]:
 
 
 class Holder:
-    """Names the promisers of this machine's units in etcd, and asks them while the lease is not renewed."""
+    """Names the promisers of this machine's units in etcd, and asks them while the lease is not renewed.
+
+    :param certificate: by which they know this machine; with "" it names none
+    """
 
     def __init__(self, agent: Agent, state_files: StateFiles, certificate: str, ttl: float, ask: Ask) -> None:
         self._agent, self._fence, self._state_files = agent, agent.fence, state_files
@@ -93,7 +96,7 @@ class Holder:
 
     def _list_units(self) -> dict[str, str]:
         """Return the application of each unit here that has a standby."""
-        wanted = self._agent.assignments.wanted
+        wanted = self._agent.assignments.wanted if self._certificate else {}
         fenced = ((name, local) for name, local in self._agent.local.items() if local.fenced and name in wanted)
         return {name: local.application for name, local in fenced if requirements(name, wanted[name].options).standby}
 

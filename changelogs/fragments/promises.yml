@@ -1,0 +1,11 @@
+---
+minor_changes:
+  - >-
+    Standby - services with a standby run on while etcd has no quorum, as long as the standby's machine promises not to take over.
+breaking_changes:
+  - >-
+    Standby - if a machine and its standby machine are lost together, ``restore`` and ``volume rm`` are refused, as the two may be running
+    on by themselves. Bring one of them back, or switch the first off, take it out of the inventory and run ``site.yml``.
+bugfixes:
+  - >-
+    fleet - a fleetd that is restarted while etcd does not answer stops its ``OnPartition=stop`` units when the machine's lease ends.
