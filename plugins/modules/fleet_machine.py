@@ -40,6 +40,7 @@ options:
   wait:
     description:
       - Whether to wait until the units that leave the machine, or come to it, are up. The module fails if one is not.
+      - A drain with O(move_volumes=true) also waits until other machines have the standby copies that this one had.
       - It also waits and fails if the machine is as wanted already.
     type: bool
     default: true

@@ -155,7 +155,7 @@ class MemoryStore:
             self.dynamic[machine, key] = value
             self.tell("machine", "", machine)
 
-    async def set_drain(self, machine: str, draining: bool) -> None:
+    async def set_drain(self, machine: str, draining: bool, moves_volumes: bool = False) -> None:
         self._check()
         if machine in self.present:
             self.present[machine] = replace(self.present[machine], draining=draining)

@@ -29,6 +29,7 @@ from flotilla.common import protocol
 from flotilla.common.protocol import Version
 from flotilla.common.unit.file import serialize
 from flotilla.common.unit.records import FILES
+from flotilla.fleetd.data.status import list_data_notices
 from flotilla.fleetd.leader import notices
 from flotilla.spec.replica import ReplicaSpec
 
@@ -122,7 +123,8 @@ class Shop:
     def list_data_notices(self, later: float = 0) -> list[str]:
         """The texts of the problems with data and their copies, so many seconds from now."""
         image = self.cluster.run(self.cluster.api.volumes.read_records())
-        return [one.text for one in (*notices.of_backups(image, time.time() + later), *notices.of_volumes(image))]
+        found = (*notices.of_backups(image, time.time() + later), *notices.of_volumes(image), *list_data_notices(image))
+        return [one.text for one in found]
 
     def notices(self) -> list[str]:
         snapshot = self.cluster.run(self.cluster.store.read_snapshot("shop"))

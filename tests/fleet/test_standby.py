@@ -5,19 +5,26 @@
 """Standby copies and failovers, with real leaders and agents; machines only pretend to copy."""
 
 import asyncio
+import json
 import time
 from dataclasses import replace
+from functools import partial
+from itertools import product
 
 import pytest
 from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
 
-from flotilla.deploy import follow
+from flotilla.common.unit import standbys
+from flotilla.common.unit.faults import NETWORK
 from flotilla.etcd import op_put
 from flotilla.fleetd.data import standby, upkeep
+from flotilla.fleetd.data.work import Worker
 from flotilla.fleetd.leader import notices
-from flotilla.messages.volumes import StoredSnapshot, Volume, VolumeStatus
+from flotilla.messages.verdict import Finding
+from flotilla.messages.volumes import UNCHECKED, StoredSnapshot, Volume, VolumeStatus
+from flotilla.store.model import encode_record
 
 DB = "db: {image: db, volumes: ['data:/data']}"
 UNIT = "shop-db@1.service"
@@ -72,7 +79,7 @@ def test_a_failover_waits_for_the_fence_and_states_its_loss(shop: Shop, second: 
 def test_an_old_copy_is_used_only_if_a_person_says_so(shop: Shop, second: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(standby, "OVERDUE", -19.0)
     shop.cluster.failures["a", "send-snapshot", False] = "has no room"
-    wait("a late copy", SECONDS, lambda: status(shop).standby.late, pause=0.1)
+    wait("a late copy", SECONDS, lambda: "too old" in status(shop).standby.verdict.evidence, pause=0.1)
     shop.cluster.run(shop.cluster.machines[0].die())
     wait("the loss of the machine", SECONDS, lambda: not status(shop).present, pause=0.05)
     wait("a leader", SECONDS, lambda: any(one.leader.leading for one in shop.cluster.machines[1:]), pause=0.05)
@@ -117,10 +124,78 @@ def test_a_machine_that_shuts_down_gives_a_last_copy(shop: Shop, second: str) ->
 
 def test_a_drained_standby_machine_is_replaced(shop: Shop, second: str, monkeypatch: pytest.MonkeyPatch) -> None:
     shop.cluster.run(shop.cluster.api.set_drain(second * 32, True))
-    assert "can take no failover" in status(shop).standby.error
+    verdict = status(shop).standby.verdict
+    assert (verdict.finding, "is drained" in verdict.evidence) == (Finding.UNKNOWN, True)
     monkeypatch.setattr(standby, "PATIENCE", 0.0)
     wait("another standby", SECONDS, lambda: status(shop).standby.host[-1] not in ("a", second), pause=0.1)
     assert not status(shop).standby.error
+
+
+@pytest.mark.parametrize("role", ["standby", "primary"])
+def test_a_drain_ends_when_the_standby_is_back(shop: Shop, role: str) -> None:
+    shop.cluster.volumes["a"] = {"shop_data"}
+    write(shop, "{standby: 1h}")
+    shop.ok("up")
+    drained, begun = "core-a" if role == "primary" else status(shop).standby.host, time.monotonic()
+    shop.ok("drain", drained)
+    after = status(shop)
+    assert (after.standby.verdict.is_proved, drained in (after.host, after.standby.host)) == (True, False)
+    assert time.monotonic() - begun < standby.PATIENCE / 2
+
+
+def test_a_drain_fails_if_no_machine_is_left_for_the_standby(shop: Shop, second: str) -> None:
+    said = shop.refused("drain", "core-b", "core-c")
+    assert f"its standby machine core-{second} is drained, and no other machine could run it" in said
+    assert "no other machine could run it" in shop.refused("status")
+
+
+def test_a_restore_ends_when_the_standby_is_back(shop: Shop, second: str) -> None:
+    shop.ok("restore", "--from", "standby", "--yes")
+    assert status(shop).standby.verdict.is_proved
+    shop.cluster.failures |= {(letter, "receive-snapshot", False): "has no room" for letter in "abc"}
+    said = shop.refused("restore", "--from", "standby", "--yes")
+    assert ("now with the data of" in said, "its standby copy fails" in said) == (True, True)
+
+
+def test_a_failover_waits_for_the_check_of_a_new_copy_and_is_not_shown_before(shop: Shop, second: str) -> None:
+    cluster = shop.cluster
+    cluster.held.add((second, "check-standbys", False))
+    copy = cluster.run(cluster.api.volumes.read_records()).snapshots[second * 32, "shop"]
+    record = encode_record(replace(copy, obstacle=UNCHECKED))
+    cluster.run(cluster.api.etcd.txn([], [op_put(cluster.api.keys.snapshot(*copy.key), record)]))
+    assert "failover not proved" in shop.ok("volume", "ls")
+    assert json.loads(shop.ok("volume", "inspect", "shop_data"))[0]["standby"] == ""
+    (shown,) = json.loads(shop("status", "--format=json")[1])["applications"]
+    assert shown["standby_verdict"]["finding"] == "unknown"
+    cluster.run(cluster.machines[0].die())
+    time.sleep(20)
+    assert (second, "promote", False) not in cluster.tasks
+    cluster.held.clear()
+    wait("the failover", SECONDS, lambda: second in runs_on(shop), pause=0.05)
+
+
+@pytest.mark.parametrize("is_reached", [True, False])
+def test_a_machine_whose_tunnel_fails_is_asked_for_a_last_copy(
+    shop: Shop, second: str, monkeypatch: pytest.MonkeyPatch, is_reached: bool
+) -> None:
+    async def note_calls(worker: Worker, machine: str, *calls: object) -> object:
+        peers.update((one.name, one.direct) for one in calls if getattr(one, "final", False))
+        return await request(worker, machine, *calls)
+
+    cluster, peers, request = shop.cluster, {}, Worker.request
+    monkeypatch.setattr(Worker, "request", note_calls)
+    for machine in cluster.machines:
+        machine.presence.machine = replace(machine.presence.machine, stream_certificate=f"of {machine.id[0]}")
+        cluster.call(partial(machine.presence.tell_podman, "any news has it write its record"))
+    if not is_reached:
+        cluster.held |= set(product("abc", ("send-snapshot", "receive-snapshot"), (True, False)))
+    begun = time.monotonic()
+    cluster.call(lambda: cluster.machines[0].presence.tell_faults({NETWORK: "it is alone"}, "supervisor"))
+    wait("the database elsewhere", 2 * SECONDS, lambda: runs_on(shop) == second, pause=0.2)
+    has_waited = time.monotonic() - begun > standby.LAST_COPY_SECONDS
+    assert (bool(status(shop).volume.loss), has_waited) == (not is_reached, not is_reached)
+    certificates = {name: peer.certificate for name, peer in peers.items()}
+    assert certificates == {"send-snapshot": f"of {second}", "receive-snapshot": "of a"}
 
 
 def test_the_copy_of_wiped_data_stays_when_the_standby_is_given_up(shop: Shop, second: str) -> None:
@@ -167,7 +242,7 @@ def test_a_copy_of_later_data_than_etcd_knows_of_is_kept() -> None:
 
 
 def test_a_deployment_fails_while_it_has_no_copy(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (follow, upkeep):
+    for module in (standbys, upkeep):
         monkeypatch.setattr(module, "STANDBY_RETRY", 5.0)
     shop.cluster.failures |= {(letter, "enter-pool", False): "cannot mount the pool" for letter in "abc"}
     write(shop)
@@ -183,9 +258,9 @@ def _with_quick_checks(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.usefixtures("_with_quick_checks")
 def test_no_standby_is_shown_and_no_failover_made_while_its_machine_fails_the_check(shop: Shop, second: str) -> None:
     cluster = shop.cluster
-    assert status(shop).standby.ready
+    assert status(shop).standby.verdict.is_proved
     cluster.obstacles = dict.fromkeys("bc", "lacks /dev/ttyUSB0")
-    wait("the check", SECONDS, lambda: not status(shop).standby.ready, pause=0.05)
+    wait("the check", SECONDS, lambda: not status(shop).standby.verdict.is_proved, pause=0.05)
     assert "no failover" in shop.ok("volume", "ls")
     assert shop.list_data_notices() == [f"shop: its standby machine core-{second} lacks /dev/ttyUSB0"]
     cluster.run(cluster.machines[0].die())
@@ -201,7 +276,12 @@ def test_no_standby_is_shown_and_no_failover_made_while_its_machine_fails_the_ch
 def test_a_lost_copy_is_made_again_on_a_machine_that_passes_the_check(shop: Shop, second: str) -> None:
     shop.cluster.obstacles[second] = "has no room"
     del shop.cluster.snapshots[second, "shop"]
-    wait("another standby", SECONDS, lambda: (one := status(shop).standby).ready and one.host[-1] != second, pause=0.05)
+    wait(
+        "another standby",
+        SECONDS,
+        lambda: (one := status(shop).standby).verdict.is_proved and one.host[-1] != second,
+        pause=0.05,
+    )
 
 
 @pytest.mark.parametrize("far", ["b", "c"])
@@ -224,9 +304,9 @@ def test_a_standby_needs_a_quorum_without_its_machine(shop: Shop) -> None:
     set_members(a=True, b=True)
     assert "three members of etcd" in shop.refused("up")
     set_members(a=True, b=True, d=False)
-    assert ("would have no quorum" in shop.ok("up"), status(shop).standby.ready) == (True, False)
+    assert ("would have no quorum" in shop.ok("up"), status(shop).standby.verdict.is_proved) == (True, False)
     set_members(b=True, c=True, d=False)
-    assert status(shop).standby.ready
+    assert status(shop).standby.verdict.is_proved
 
 
 def test_the_copy_outlives_down_and_goes_with_its_volume(shop: Shop, second: str) -> None:

@@ -247,13 +247,15 @@ class Histories(RuleBasedStateMachine):
         busy = {one.volume.name for one in rows if one.volume.move}
         having = {(machine, name) for machine in self.world.machines for name in self.disks[machine].keys() - busy}
         assert having <= {one.volume.key for one in rows}
-        for row in (one for one in rows if one.standby and one.standby.ready):
+        for row in (one for one in rows if one.standby and one.standby.verdict.is_proved):
             sound = self.world.machines.keys() & self.copies.keys() - self.without_images - {row.volume.machine}
             assert any(row.volume.name in self.copies[one][1] for one in sound), "a damaged standby is shown"
 
     def list_shown(self) -> list[Volume]:
         """Return the volumes that are shown with a standby."""
-        return [one.volume for one in Statuses(self.image()).list_all() if one.standby and one.standby.ready]
+        return [
+            one.volume for one in Statuses(self.image()).list_all() if one.standby and one.standby.verdict.is_proved
+        ]
 
     @rule()
     def kill_where_a_standby_is_shown(self) -> None:

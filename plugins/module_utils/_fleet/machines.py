@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from .._common.unit.events import Events
 from .._common.unit.records import KEPT, Machine, Unit, choose_machine, with_names
 from .._common.unit.relocation import Outcome, Relocation
+from .._common.unit.standbys import Row, await_standbys, find_standbys
 from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
 from .client import describe_machine, fleet_client
@@ -86,6 +87,12 @@ def _has_data_left(units: t.Iterable[Unit], machine: Machine, move_volumes: bool
     return any(unit.machine_id == machine.id and unit.reason.startswith(reasons) for unit in units)
 
 
+def _has_copies_left(rows: t.Sequence[Row], machine: Machine) -> bool:
+    """Whether a drained machine has a standby copy that no other one has taken over."""
+    hosts = (one.get("host") for one in find_standbys(rows, machines=[machine.id]).values())
+    return (machine.name or machine.id[:8]) in hosts
+
+
 def carry_out(params: t.Mapping[str, t.Any], check_mode: bool) -> dict[str, t.Any]:
     """The module's result."""
     check_seconds("timeout", params["timeout"])
@@ -109,7 +116,10 @@ def carry_out(params: t.Mapping[str, t.Any], check_mode: bool) -> dict[str, t.An
             client.patch_metadata(machine.id, todo.metadata)
         if todo.drain is not None:
             client.set_drain(machine.id, todo.drain, params["move_volumes"])
-        elif params["drained"] and _has_data_left(client.units(), machine, params["move_volumes"]):
+        elif params["drained"] and (
+            _has_data_left(client.units(), machine, params["move_volumes"])
+            or (params["move_volumes"] and _has_copies_left(client.volumes(), machine))
+        ):
             client.set_drain(machine.id, True, params["move_volumes"])  # for another try
             result["changed"] = True
         if relocation is not None:
@@ -117,6 +127,14 @@ def carry_out(params: t.Mapping[str, t.Any], check_mode: bool) -> dict[str, t.An
             outcome = relocation.wait(lambda: Events(client.events(), first_look=0), params["timeout"])
             if error := failure(wanted, outcome, params["allow_downtime"]):
                 raise ClusterError(with_names(error, machines))
+            if params["drained"] and params["move_volumes"]:
+                protection = await_standbys(
+                    lambda: find_standbys(client.volumes(), machines=[machine.id]),
+                    lambda _text: None,
+                    params["timeout"],
+                )
+                if protection.failure and not params["allow_downtime"]:
+                    raise ClusterError(f"machine {machine.name or machine.id} is drained. {protection.failure}")
             result["homeless"] = {name: with_names(step.text, machines) for name, step in outcome.pending.items()}
         return result
 

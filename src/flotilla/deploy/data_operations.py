@@ -18,7 +18,7 @@ from ..messages.errors import CtlError, UnreachableError
 from ..messages.protection import RESTORE, VOLUME, Operation, OperationRequest, RestorePlan
 from ..messages.verdict import time_text
 from ..messages.volumes import BACKUP, STANDBY
-from .follow import PATIENCE, await_network
+from .follow import PATIENCE, await_network, await_standby
 
 T = TypeVar("T")
 
@@ -32,6 +32,11 @@ class Deadline:
         if seconds is not None and not 0 < seconds < math.inf:
             raise CtlError(f"timeout is {seconds:g}; give seconds greater than 0")
         self._end = time.monotonic() + (seconds or math.inf)
+
+    @property
+    def left(self) -> float:
+        """Seconds until then."""
+        return self._end - time.monotonic()
 
     def check(self, what: str) -> None:
         """Raise CtlError, with a sentence that begins so, if the time is over."""
@@ -107,7 +112,9 @@ def run_operation(
     try:
         if operation.error:
             raise CtlError(operation.error)
-        if operation.application and operation.kind in (BACKUP, RESTORE):  # it may have restarted services
+        if operation.application and operation.kind == RESTORE:  # no standby copy is of the new data
+            await_standby(cluster, operation.application, tell, deadline.left)
+        elif operation.application and operation.kind == BACKUP:  # it may have restarted services
             await_network(cluster, operation.application)
     except CtlError as error:
         raise CtlError("\n".join([*operation.result, str(error)])) from None

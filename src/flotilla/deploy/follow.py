@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import getpass
 import json
+import math
 import os
 import socket
 import time
@@ -19,13 +20,13 @@ from ..client.applications import Cluster
 from ..common import codec
 from ..common.network import BRIDGE, MESH, ApplicationNetwork
 from ..common.unit.faults import NETWORK
+from ..common.unit.standbys import await_standbys, find_standbys
 from ..messages.connections import Firewall
 from ..messages.errors import CtlError, RejectedError, UnreachableError
 from ..messages.machine_calls import ReportNetwork, decode_results
 from ..messages.machine_requests import MachineReport
 from ..messages.releases import DEPLOYED, MONITORING, Application, ReleaseStatus
 from ..messages.service_names import name_replicas
-from ..messages.volumes import STANDBY_RETRY
 from ..plan.release import ReleasePlan
 from ..spec.request import REQUEST_MAX, ReleaseRequest
 from .errors import RefusedError, ReleaseFailedError, VerdictError
@@ -224,35 +225,18 @@ def await_network(cluster: Cluster, application: str) -> None:
         raise CtlError(f"The replicas are up, but {'; '.join(errors[:3])}")
 
 
-def _await_copy(cluster: Cluster, application: str, note: Callable[[str], None]) -> set[str]:
-    """Return the units that may have been restarted for it."""
-    pause, failing_since, has_told = 0.2, None, False
-    while True:
-        own = [one for one in cluster.volume_statuses() if one.volume.application == application and one.standby]
-        own = [one for one in own if one.units]
-        copies = [one.standby for one in own if one.standby]
-        if all(one.settled and not one.late for one in copies) and not any(one.volume.move for one in own):
-            for problem in {text for one in copies for text in (one.error, one.warning) if text}:
-                note(f"warning: {application}: {problem}")
-            return {name for one in own if one.present for name in one.units}
-        if not own[0].present:
-            raise CtlError(
-                f"{own[0].host} was lost before {application} had a new standby copy: see 'flotilla volume ls'"
-            )
-        # one that was there at the first look may be from before a repair
-        error = copies[0].error
-        failing_since = (failing_since or time.monotonic() - has_told * STANDBY_RETRY * 2) if error else None
-        if failing_since and time.monotonic() - failing_since > STANDBY_RETRY + 5:
-            raise CtlError(f"{application} runs, but {error}")
-        if not has_told:
-            note("Waiting for the standby copy; the cluster goes on with it if you press Ctrl-C")
-        has_told = True
-        time.sleep(pause := min(1.5 * pause, 3.0))
-
-
-def await_standby(cluster: Cluster, application: str, note: Callable[[str], None]) -> None:
-    """Return when an application has a standby copy that is fit for a failover, and is up. Raises CtlError."""
-    units, end = _await_copy(cluster, application, note), time.monotonic() + START_SECONDS
+def await_standby(cluster: Cluster, application: str, note: Callable[[str], None], seconds: float = math.inf) -> None:
+    """Return when an application has the standby that it asks for, if any, and is up. Raises CtlError."""
+    result = await_standbys(
+        lambda: find_standbys(codec.encode(tuple(cluster.volume_statuses())), application), note, seconds
+    )
+    if result.failure:
+        raise CtlError(result.failure)
+    for warning in result.warnings:
+        note(f"warning: {warning}")
+    # they are restarted when their volumes enter the pool
+    own = (one for one in cluster.volume_statuses() if one.volume.application == application and one.standby)
+    units, end = {name for one in own if one.present for name in one.units}, time.monotonic() + START_SECONDS
     while down := [one.name for one in cluster.state(application).own_units if one.name in units and not one.up]:
         if time.monotonic() > end:
             hint = f"{name_replicas(application, down)} has not come up again: see 'flotilla ps'"

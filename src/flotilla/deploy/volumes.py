@@ -16,7 +16,7 @@ from ..common.unit.records import with_names
 from ..messages.errors import CtlError
 from ..messages.service_names import name_in_cluster
 from ..messages.verdict import format_iso_time
-from ..messages.volumes import BACKUP, RECORDED, STANDBY, MovePlan, StandbyStatus, VolumeStatus, advise_on_loss
+from ..messages.volumes import BACKUP, RECORDED, STANDBY, MovePlan, StandbyStatus, VolumeStatus
 from .data_operations import Deadline, read_patiently
 from .follow import await_network
 from .replicas import AwaitGoals
@@ -49,25 +49,6 @@ def list_lost(own: Sequence[VolumeStatus]) -> set[tuple[str, str]]:
     return {one.volume.key for one in own if one.is_awaited or (is_down and one.kind == RECORDED and one.is_lost)}
 
 
-def list_problems(status: VolumeStatus) -> list[str]:
-    """Return what is wrong with a volume or its copies, a sentence each."""
-    volume, standby = status.volume, status.standby or StandbyStatus()
-    texts = [
-        f"it is gone from its machine: {advise_on_loss(volume.name, volume.application)}" * volume.missing,
-        volume.error,
-        standby.error,
-        standby.warning,
-        "its standby copy is too old for a failover" * standby.late,
-        status.backup_error,
-        *(
-            f"the verification of its {kind} has failed: {one.error}"
-            for kind, one in status.verified.items()
-            if one.error
-        ),
-    ]
-    return list(filter(None, texts))
-
-
 def describe(status: VolumeStatus) -> dict[str, Any]:
     """Return a volume as programs get it; the module ``volume_info`` documents the keys."""
     volume, standby = status.volume, status.standby or StandbyStatus()
@@ -86,10 +67,10 @@ def describe(status: VolumeStatus) -> dict[str, Any]:
         "last_backup": format_iso_time(status.backup),
         "backup_verified": format_iso_time(verified.get(BACKUP, 0)),
         "moving_to": volume.move.target if volume.move else "",
-        "standby": standby.host if standby.ready else "",
+        "standby": standby.host if standby.verdict.is_proved else "",
         "last_standby_copy": format_iso_time(standby.time),
         "standby_verified": format_iso_time(verified.get(STANDBY, 0)),
-        "error": "; ".join(list_problems(status)),
+        "error": "; ".join(status.problems),
         "loss": volume.loss,
         "kept_until": format_iso_time(volume.kept_until),
         "copy_of": volume.copy_of,

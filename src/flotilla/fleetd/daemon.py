@@ -51,6 +51,7 @@ from .api.registry import Registry
 from .api.this_machine import ThisMachine
 from .cluster.cluster_guard import ClusterGuard, accept
 from .cluster.remote_exec import Executor
+from .data.status import list_data_notices
 from .data.upkeep import VolumeUpkeep
 from .exported_metrics import metrics_of
 from .host import supervisor_client
@@ -293,7 +294,15 @@ class Daemon:
         outage = OutageAlarm(command, self.machine.name, state_files) if command and config.etcd_member else None
         expiring = KeyUses(self.registry.etcd, keys).list_notices
         self.notifier = Notifier(
-            self.leader, self.presence, self.health.look, login, command, config.heartbeat_url, outage, expiring
+            self.leader,
+            self.presence,
+            self.health.look,
+            login,
+            command,
+            config.heartbeat_url,
+            outage,
+            list_data_notices,
+            expiring,
         )
         self.job_runs = JobRuns(self.agent)
         self.services = ServiceRegistry(

@@ -9,6 +9,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from .verdict import Verdict
+
 #: How a run of a job stands. One that is cut was stopped, or its machine was lost, or nobody knows whether it began.
 RUNNING, SUCCEEDED, FAILED, TIMED_OUT, CUT = "running", "succeeded", "failed", "timed out", "cut"
 
@@ -85,6 +87,7 @@ class ApplicationView:
 
     :ivar releases: the newest first
     :ivar backup: when its newest backup was made, like ``standby`` in seconds since the epoch; 0 if none is known
+    :ivar standby_verdict: whether a failover would work now; None if it asks for no standby
     :ivar has_data: whether it has volumes
     """
 
@@ -96,6 +99,7 @@ class ApplicationView:
     standby: int = 0
     has_data: bool = False
     clone_of: str = ""
+    standby_verdict: Verdict | None = None
 
 
 @dataclass(frozen=True)

@@ -18,7 +18,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from ..common.unit.records import CANNOT
-from .verdict import time_text
+from .verdict import Verdict
 
 #: What the engines allow for a volume, or an absolute path without control characters.
 VOLUME_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,254}|(/[^/\x00-\x1f]+)+")
@@ -39,8 +39,6 @@ UNRECORDED = "/var/lib/flotilla/volumes/unrecorded"
 #: The label of a volume with the application that it was made for. It lasts as long as the volume, which a record
 #: does not: one that has stayed empty has none, nor has that of a global service. No description can set it.
 OWNER_LABEL = "flotilla.application"
-#: Seconds after which the leader tries a standby copy again.
-STANDBY_RETRY = 15.0
 #: What a row of ``volume ls`` is, unless it is STANDBY: data with a record, of a global service, or of nobody known.
 RECORDED, GLOBAL, UNMANAGED = "volume", "global", "unmanaged"
 #: In ``StoredSnapshot.ids``, for data that the volume of that name no longer continues.
@@ -236,11 +234,6 @@ class StoredSnapshot:
         return self.machine, self.application
 
     @property
-    def is_fit(self) -> bool:
-        """Whether it is young enough for a failover, and its machine has passed the last check."""
-        return not self.late and not self.obstacle
-
-    @property
     def has_failed_check(self) -> bool:
         return self.obstacle not in ("", UNCHECKED)
 
@@ -290,19 +283,18 @@ class StoredSnapshot:
 class StandbyStatus:
     """The standby copy of a volume. ``host`` is "" and ``time`` 0 while there is none.
 
-    :ivar error: why copies fail, or why that machine could not take a failover
-    :ivar warning: what is wrong with the cluster around it, such as too few members of etcd
-    :ivar ready: whether a failover would work now
-    :ivar settled: whether the copy was made after the last release, and its machine has passed a check
+    :ivar verdict: whether a failover would work now; empty if its application asks for no standby
+    :ivar error: why no new copy is made. The one that is there may still do
+    :ivar warning: what makes it worth less, such as a standby in the same zone
+    :ivar is_pending: whether a copy, a check or a move is due, for which a client may wait
     """
 
     host: str = ""
     time: float = 0.0
-    late: bool = False
+    verdict: Verdict = field(default_factory=Verdict)
     error: str = ""
     warning: str = ""
-    ready: bool = False
-    settled: bool = False
+    is_pending: bool = False
 
 
 @dataclass(frozen=True)
@@ -333,6 +325,8 @@ class VolumeStatus:
     :ivar kind: RECORDED, GLOBAL, UNMANAGED or STANDBY
     :ivar backup_error: what is wrong with its backups
     :ivar verified: by STANDBY and BACKUP
+    :ivar at_risk: what would be lost with its machine, in a few words
+    :ivar problems: what is wrong with it or its copies, a sentence each
     """
 
     volume: Volume
@@ -345,6 +339,8 @@ class VolumeStatus:
     kind: str = RECORDED
     backup_error: str = ""
     verified: Mapping[str, Verification] = field(default_factory=dict)
+    at_risk: str = ""
+    problems: tuple[str, ...] = ()
 
     @property
     def is_lost(self) -> bool:
@@ -355,20 +351,6 @@ class VolumeStatus:
     def is_awaited(self) -> bool:
         """Whether it is lost, and services wait for it."""
         return self.kind == RECORDED and self.is_lost and bool(self.units) and not self.may_be_left
-
-    @property
-    def at_risk(self) -> str:
-        """What would be lost with its machine, in a few words."""
-        standby = self.standby or StandbyStatus()
-        if self.volume.kept_until:
-            return "nothing"
-        if self.kind == STANDBY:
-            return "this copy"
-        if standby.ready:
-            return f"changes since {time_text(standby.time)} (standby on {standby.host})"
-        if standby.time > self.backup and not self.verified.get(STANDBY, Verification()).error:
-            return f"changes since {time_text(standby.time)} (copy on {standby.host}, no failover)"
-        return f"changes since {time_text(self.backup)} (backup)" if self.backup else "everything"
 
 
 @dataclass(frozen=True)

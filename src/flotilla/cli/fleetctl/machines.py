@@ -18,6 +18,7 @@ from ...common.unit.name import is_machine_id
 from ...common.unit.progress import DONE, ENDED, FAILED, UNPLACED, WAITING, Goal, Patience, Progress, progress
 from ...common.unit.records import Machine, Unit, UnitState
 from ...common.unit.relocation import POSSIBLE, Outcome, Relocation
+from ...common.unit.standbys import await_standbys, find_standbys
 from ...messages.errors import CtlError, UsageError
 from ...messages.service_names import name_in_cluster
 from .show import metadata_text
@@ -73,10 +74,21 @@ def drain(session: Session, arguments: list[str]) -> int:
             out(f"Triggered drain of machine {session.machine_legend(machine)}")
         return 0
     status = _wait(session, relocation)
+    if not status and not session.options.on("keep-volumes"):
+        status = _await_standbys(session, machines)
     if status:
         program = "flotilla" if session.is_of_flotilla else "fleetctl"
         err(f"The drain stays in effect. To end it: {program} undrain {' '.join(arguments)}")
     return status
+
+
+def _await_standbys(session: Session, machines: list[str]) -> int:
+    """Wait until other machines have the standby copies of drained ones; 1 if they do not, with the reason."""
+    seconds = session.options.number("block-attempts") * wait.ROUND or math.inf
+    result = await_standbys(lambda: find_standbys(session.client.volumes(), machines=machines), err, seconds)
+    for text in filter(None, (*(f"WARNING: {one}" for one in result.warnings), result.failure)):
+        err(text)
+    return int(bool(result.failure))
 
 
 def left_text(names: list[str], noun: str = "unit") -> str:

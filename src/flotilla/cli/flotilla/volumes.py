@@ -15,7 +15,7 @@ from functools import partial
 from ...client import wait
 from ...client.session import err, out, tell
 from ...deploy.data_operations import Deadline
-from ...deploy.volumes import choose, describe, follow_move, list_problems
+from ...deploy.volumes import choose, describe, follow_move
 from ...messages.errors import CtlError
 from ...messages.service_names import name_replicas
 from ...messages.verdict import time_text
@@ -103,7 +103,7 @@ def ls_command(context: Context) -> int:
     print_records(context, [describe(one) for one in statuses], [headings, *rows])
     notes: dict[tuple[str, str], list[str]] = {}
     for one in () if context.as_json else statuses:
-        for text in filter(None, (*list_problems(one), one.volume.loss)):
+        for text in filter(None, (*one.problems, one.volume.loss)):
             notes.setdefault((one.host, text), []).append(one.volume.name)
     for (host, text), concerned in notes.items():
         err(f"{', '.join(concerned)} on {host}: {text}")

@@ -13,6 +13,7 @@ from dataclasses import replace
 
 from ...messages.overview import ApplicationView, Problem, ReplicaView
 from ...messages.releases import DEPLOYING, ROLLING_BACK
+from ..data.status import list_data_notices
 from ..leader import notices as n
 from ..leader.problems import list_certain
 from ..leader.records import ClusterRecords
@@ -69,7 +70,9 @@ def list_problems(
     :param notices: what people have been told of. They stay for a while after their problem was last seen
     """
     certain = list_certain(records, n.missed(records.places.get("", {}), records), records.etcd_members, now)
-    found = {one.key: _describe_notice(records, one, not one.is_advice) for one in certain}
+    found = {
+        one.key: _describe_notice(records, one, not one.is_advice) for one in (*certain, *list_data_notices(records))
+    }
     for application in applications:
         if application.releases and application.releases[0].state not in (DEPLOYING, ROLLING_BACK):
             found.update(_list_replica_problems(records, application.name, application.replicas))

@@ -279,7 +279,7 @@ class Handlers:
                 raise ApiError(409, str(error)) from None
         elif draining:
             await self.registry.volumes.switch_over(machine)
-        await self.registry.set_drain(machine, draining)
+        await self.registry.set_drain(machine, draining, volumes == "move")
         return web.Response(status=204)
 
     async def rebalance(self, request: web.Request) -> web.Response:

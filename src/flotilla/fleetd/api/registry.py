@@ -22,7 +22,7 @@ from ...store.model import JobState, Machine, RecordError, Target, Unit, UnitSta
 from ..cluster.remote_exec import Answer, Request, ask_machine, execute
 from ..data.volume_store import VolumeStore
 from ..leader.rebalance import Move, rebalance
-from ..leader.records import ClusterRecords
+from ..leader.records import KEEPING_DRAIN, MOVING_DRAIN, ClusterRecords
 from ..streams.peers import Peers
 from ..streams.unit_journal import read_journal
 
@@ -163,10 +163,10 @@ class Registry:
         latest = {self.keys.metadata(machine, key): value for machine, key, value in changes}
         await e.write(self.etcd, [e.op_put(key, value) for key, value in latest.items()])
 
-    async def set_drain(self, machine: str, draining: bool) -> None:
+    async def set_drain(self, machine: str, draining: bool, moves_volumes: bool = False) -> None:
         """Ask for a machine to be emptied, or let it be used again."""
-        key = self.keys.drain(machine)
-        await self.etcd.txn([], [e.op_put(key, "{}") if draining else e.op_delete(key)])
+        key, record = self.keys.drain(machine), MOVING_DRAIN if moves_volumes else KEEPING_DRAIN
+        await self.etcd.txn([], [e.op_put(key, record) if draining else e.op_delete(key)])
 
     async def rebalance_moves(self, most: int) -> tuple[Move, ...]:
         """At most ``most`` moves that would even out the machines; nothing is changed."""

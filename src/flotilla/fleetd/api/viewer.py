@@ -140,6 +140,7 @@ RESOURCES: dict[str, Filter | None] = {
     "overview": _record(
         applications=_record(
             "name backup standby has_data clone_of",
+            standby_verdict=_record("finding time", evidence=_hide),
             releases=_record("number state created author commit summary is_current", message=_hide),
             replicas=_record(
                 "name service unit state machine image next_run",
@@ -163,11 +164,14 @@ RESOURCES: dict[str, Filter | None] = {
     "version": None,
     "volume": _record(
         volumes=_record(
-            "host present units backup may_be_left kind",
+            "host present units backup may_be_left kind at_risk",
             backup_error=_hide,
             verified=_each(_record("time", error=_hide)),
             volume=_VOLUME,
-            standby=_record("host time late ready", error=_hide, warning=_hide),
+            standby=_record(
+                "host time is_pending", verdict=_record("finding time", evidence=_hide), error=_hide, warning=_hide
+            ),
+            problems=lambda texts: [*map(_hide, texts[:1])],
         )
     ),
 }

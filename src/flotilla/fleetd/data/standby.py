@@ -21,9 +21,8 @@ from ..leader.conflicts import Activity, judge
 from ..leader.healing import widespread
 from ..leader.host import counted
 from ..leader.records import ClusterRecords
-from .migrations import find_settled_release
 from .standby_checks import Readiness
-from .status import shares_zone
+from .standby_verdict import is_displaced, is_outdated, judge_standby, permits_failover, shares_zone
 from .users import Protected, RefusedError, Users
 from .volume_store import aborted, begin_move, write_records
 from .work import Worker, WorkError, generations
@@ -38,18 +37,13 @@ OVERDUE = 30.0
 TRIES, CANDIDATES = 4, 5
 #: Seconds until units are stopped once more for a move into the pool that has failed.
 POOL_RETRY = 3600.0
-#: The least seconds that a machine whose disk fails has for a last copy.
+#: The least seconds that a machine whose disk or tunnel fails has for a last copy.
 LAST_COPY_SECONDS = 45.0
 
 
 def may_fail_over(own: Protected, users: Users, records: ClusterRecords) -> bool:
     """Whether the cluster may start an application from its standby copy without asking anybody."""
-    if (
-        not records.is_gone(own.machine)
-        or own.machine in records.draining
-        or own.error
-        or not (own.copy and own.copy.is_fit)
-    ):
+    if not records.is_gone(own.machine) or own.machine in records.draining or not permits_failover(own, users, records):
         return False
     # what counts is what the machine was told
     told = ((name, records.assigns.get((own.machine, name))) for name in users.of(own.volumes))
@@ -83,11 +77,13 @@ def rank_standbys(own: Protected, users: Users, records: ClusterRecords, now: fl
 
     :param drained: seconds for which the machine with the copy has been drained
     """
-    if own.copy and records.is_gone(own.copy.machine) and now < own.copy.time + own.seconds + PATIENCE:
+    may_return = own.copy and not records.is_vacated(own.copy.machine)
+    if own.copy and may_return and records.is_gone(own.copy.machine) and now < own.copy.time + own.seconds + PATIENCE:
         raise WorkError(f"its standby machine {records.host_name(own.copy.machine)} is not present: bring it back")
     refusals = users.refusals(own.volumes)
     fitting = [machine for machine, why in refusals.items() if not why]
-    if own.copy and own.copy.machine in records.draining.keys() & refusals and (drained < PATIENCE or not fitting):
+    stays = (may_return and drained < PATIENCE) or not fitting
+    if own.copy and own.copy.machine in records.draining.keys() & refusals and stays:
         return [own.copy.machine]
     if not fitting:
         raise WorkError(f"no other machine could run it: {counted(refusals.values()) or 'add one'}")
@@ -115,8 +111,9 @@ def needless(users: Users, records: ClusterRecords) -> Iterator[StoredSnapshot]:
             if is_empty or (is_given_up and not records.is_gone(one.source)):
                 yield one
             continue
-        needed = (own.machine, own.copy.machine) if own.copy and own.copy.is_fit else ()
-        if needed and one.machine not in needed and not any(map(records.is_gone, needed)):
+        needed = (own.machine, own.copy.machine) if own.copy else ()
+        is_spare = one.machine not in needed and not any(map(records.is_gone, needed))
+        if is_spare and permits_failover(own, users, records):
             yield one
 
 
@@ -135,19 +132,21 @@ class Standbys:
         """When each was last stopped to enter the pool (monotonic)."""
         self._attempts: dict[tuple[str, str], dict[MoveKind, float]] = {}
         """When a move from a fault was begun (monotonic), by application and machine, and then by its kind."""
+        self._refused_at: dict[tuple[str, str], float] = {}
+        """When such a move was first refused (monotonic)."""
         self._drained_at: dict[str, float] = {}
         """When the standby machine of each was first seen drained (monotonic)."""
 
-    def due_at(self, own: Protected) -> float:
+    def due_at(self, own: Protected, users: Users) -> float:
         """When the next copy has to begin, so that it arrives within the interval; in seconds since the epoch."""
         name, copy, records = own.application, own.copy, self._leader.records
         # one that is ahead was made by an earlier leader's clock
-        if copy is None or copy.late or not copy.is_of(own.volumes) or copy.time > time.time():
+        if copy is None or copy.time > time.time() or is_outdated(own, copy, records):
             return 0.0
-        if find_settled_release(records, name) not in ("", copy.release):
+        if is_displaced(own, users, records):
             return 0.0
         due = copy.time + own.seconds - min(1.5 * self._took.get(name, 0.0), own.seconds / 2)
-        has_problem = copy.has_failed_check or copy.warning
+        has_problem = copy.warning or not judge_standby(own, users, records).is_proved
         return min(due, self._chosen_at.get(name, 0.0) + PATIENCE) if has_problem else due
 
     def _drained(self, own: Protected) -> float:
@@ -240,6 +239,7 @@ class Standbys:
         self._attempts = {
             key: one for key, one in self._attempts.items() if key[1] in present and present[key[1]].faults
         }
+        self._refused_at = {key: since for key, since in self._refused_at.items() if key in self._attempts}
 
     async def leave_fault(self, application: str) -> None:
         """Begin the move of an application whose machine has a fault: with a last copy if one can be made."""
@@ -248,24 +248,28 @@ class Standbys:
             return
         # an attempt has failed if the volumes are still here
         tried = self._attempts.setdefault((application, own.machine), {})
-        kind = MoveKind.FAULT if fault != NETWORK and MoveKind.FAULT not in tried else MoveKind.FAULT_FAILOVER
+        kind = MoveKind.FAULT_FAILOVER if MoveKind.FAULT in tried else MoveKind.FAULT
         is_too_soon = time.monotonic() < tried.get(kind, -PATIENCE) + PATIENCE
-        if kind.uses_standby_copy and (not own.copy.is_fit or is_too_soon):
+        if kind.uses_standby_copy and (is_too_soon or not permits_failover(own, users, self._leader.records)):
             return
         try:
             if await self._begin(users.plan_move(own.volumes[0], own.copy.machine, kind), kind):
                 tried[kind] = time.monotonic()
         except RefusedError as error:
+            # A long backup holds up a move, but no failover. Without its tunnel the application is down meanwhile.
+            since = self._refused_at.setdefault((application, own.machine), time.monotonic())
+            if fault == NETWORK and time.monotonic() > since + LAST_COPY_SECONDS:
+                tried.setdefault(MoveKind.FAULT, since)
             here = self._worker.snapshot(own.machine, application)
             await self._worker.store([replace(here, error=f"it stays on a machine with a fault: {error}")])
 
     async def limit_last_copy(self, application: str, token: str) -> None:
-        """End the move with this token if it waits for a disk that fails, so that the standby copy is used."""
+        """End the move with this token if a disk or a tunnel holds it up, so that the standby copy is used."""
         await asyncio.sleep(max(LAST_COPY_SECONDS, 3 * self._took.get(application, 0.0)))
         records = self._leader.records
         if group := [one for one in records.volumes.values() if one.is_in_move(token)]:
             self._attempts.setdefault((application, group[0].machine), {})[MoveKind.FAULT] = time.monotonic()
-            changed = aborted(group, "its disk has given no last copy")
+            changed = aborted(group, "its machine has given no last copy")
             await write_records(self._worker.etcd, records, changed, guards=[self._leader.guard])
 
     async def mark_late(self, application: str) -> None:

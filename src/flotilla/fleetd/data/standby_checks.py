@@ -17,7 +17,7 @@ from ...messages.machine_calls import ProvideImages
 from ...messages.volumes import UNCHECKED, StoredSnapshot
 from ...plan.standby import list_machine_paths
 from ...spec.deployment import Deployment
-from .status import judge_placement, judge_surroundings
+from .standby_verdict import find_zone_warning
 from .users import Protected, Users
 from .work import Worker, WorkError, read_current
 
@@ -96,16 +96,16 @@ class Readiness:
         copies = [(own, own.copy) for own in users.protected.values() if own.copy and own.copy.machine == machine]
         if not (copies := [(own, copy) for own, copy in copies if not own.volumes[0].move]):
             return
-        warnings = [judge_placement(*pair, users, records) or judge_surroundings(*pair, records) for pair in copies]
         reports = await self.ask(machine, [own for own, _copy in copies], users)
         self.missing_images[machine] = tuple(
             sorted({name for one in reports.values() for name in (*one.missing_images, *one.missing_other_images)})
         )
-        for (own, copy), warning in zip(copies, warnings, strict=True):
+        for own, copy in copies:
             report = replace(reports[own.application], obstacle=self.find_obstacle(machine, reports[own.application]))
             lack = self._explain_images(machine, report.missing_other_images)
             lack = lack and f"its standby machine {records.host_name(machine)} {lack}"
-            await self._worker.amend(copy.key, partial(apply_report, copy, report, warning or lack))
+            warning = find_zone_warning(own, copy, records) or lack
+            await self._worker.amend(copy.key, partial(apply_report, copy, report, warning))
 
     async def provide_images(self, machine: str) -> None:
         """Bring a standby machine the images that it lacks, so that a failover needs no registry, and check again."""

@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from urllib.parse import urlsplit
 
 from ...messages.protection import CHECK, Protection
+from ...messages.verdict import Verdict, time_text
 from ...messages.volumes import (
     BACKUP,
     GLOBAL,
@@ -21,83 +21,15 @@ from ...messages.volumes import (
     STANDBY,
     UNMANAGED,
     StandbyStatus,
-    StoredSnapshot,
     Verification,
     Volume,
     VolumeStatus,
+    advise_on_loss,
 )
-from ...store.model import Machine
+from ..leader.notices import Notice
 from ..leader.records import ClusterRecords
-from .migrations import find_settled_release
-from .users import Protected, Users
-
-#: The keys of metadata that name a machine's zone; the second is usual with fleet.
-ZONE_KEYS = ("zone", "az")
-
-
-def list_zones(records: ClusterRecords) -> dict[str, str]:
-    """Return the zone of each present machine that has one, by its id."""
-    zones = {one.id: next(filter(None, map(one.metadata.get, ZONE_KEYS)), "") for one in records.machines().values()}
-    return {machine: zone for machine, zone in zones.items() if zone}
-
-
-def shares_zone(records: ClusterRecords, machine: str, other: str) -> bool:
-    """Whether two machines are not known to be in different zones, although the first has one and there are more."""
-    zones = list_zones(records)
-    return machine in zones and len({*zones.values()}) > 1 and zones.get(other, zones[machine]) == zones[machine]
-
-
-def judge_quorum(records: ClusterRecords, machine: str) -> str:
-    """Return why etcd would have no quorum without a machine, or ""."""
-    hosts = {urlsplit(url).hostname: answers for url, answers in records.etcd_members.items()}
-
-    def is_member(one: Machine) -> bool:
-        return bool(hosts.get(one.ip) or hosts.get(one.name))
-
-    # where etcd has other addresses than fleet, any machine may be a member
-    is_needed = machine in records.presence and (
-        is_member(records.presence[machine]) or not any(map(is_member, records.presence.values()))
-    )
-    left, total = sum(records.etcd_members.values()) - is_needed, len(records.etcd_members)
-    if not total or 2 * left > total:
-        return ""
-    hint = "add members with etcd_scale.yml" if total < 3 else "bring the missing members back"
-    return f"without {records.host_name(machine)} etcd would have no quorum, and make no failover: {hint}"
-
-
-def judge_placement(own: Protected, copy: StoredSnapshot, users: Users, records: ClusterRecords) -> str:
-    """Return why the cluster would not start an application on the machine with its copy, or ""."""
-    said = f"its standby machine {records.host_name(copy.machine)}"
-    if records.is_gone(copy.machine):
-        return f"{said} is not present: bring it back"
-    if drained := records.draining.keys() & {copy.machine, own.machine}:
-        return f"{records.host_name(min(drained))} is drained, so the cluster can take no failover: undrain it"
-    why = users.refusals(own.volumes).get(copy.machine)
-    return f"{said} {why}" if why else ""
-
-
-def judge_surroundings(own: Protected, copy: StoredSnapshot, records: ClusterRecords) -> str:
-    """Return what makes a standby worth less although its machine is fit, or ""."""
-    zone = f"its standby is in no other zone than {records.host_name(own.machine)}: let a machine of another one fit it"
-    return judge_quorum(records, own.machine) or zone * shares_zone(records, own.machine, copy.machine)
-
-
-def _describe_standby(own: Protected, users: Users, records: ClusterRecords) -> StandbyStatus:
-    here, copy = records.snapshots.get((own.machine, own.application)), own.copy
-    failure = own.error or (here.error if here else "")
-    if copy is None:
-        return StandbyStatus(error=failure)
-    host, refusal = records.host_name(copy.machine), judge_placement(own, copy, users, records)
-    obstacle = f"its standby machine {host} {copy.obstacle}" if copy.has_failed_check else ""
-    return StandbyStatus(
-        host,
-        copy.time,
-        copy.late,
-        failure or refusal or obstacle,
-        judge_surroundings(own, copy, records),
-        ready=copy.is_fit and not (own.error or refusal or judge_quorum(records, own.machine)),
-        settled=not copy.obstacle and copy.release == find_settled_release(records, own.application),
-    )
+from .standby_verdict import describe_standby, list_standby_notices
+from .users import Users
 
 
 def _judge_backup(volume: Volume, record: Protection, verified: Mapping[str, Verification]) -> tuple[float, str]:
@@ -116,21 +48,63 @@ def _judge_backup(volume: Volume, record: Protection, verified: Mapping[str, Ver
     return record.rewound.get(volume.id, record.backup.time), failure or record.warning
 
 
+def _describe_risk(status: VolumeStatus) -> str:
+    """Return what would be lost with a volume's machine, in a few words."""
+    standby = status.standby or StandbyStatus()
+    if status.volume.kept_until:
+        return "nothing"
+    if status.kind == STANDBY:
+        return "this copy"
+    if standby.verdict.is_proved:
+        return f"changes since {time_text(standby.time)} (standby on {standby.host})"
+    if standby.time > status.backup and not status.verified.get(STANDBY, Verification()).error:
+        is_open = standby.verdict.evidence and not standby.verdict.has_failed
+        failover = "failover not proved" if is_open else "no failover"
+        return f"changes since {time_text(standby.time)} (copy on {standby.host}, {failover})"
+    return f"changes since {time_text(status.backup)} (backup)" if status.backup else "everything"
+
+
+def _list_problems(status: VolumeStatus) -> Iterator[str]:
+    """Yield what is wrong with a volume or its copies, a sentence each, and some empty texts."""
+    volume, standby = status.volume, status.standby or StandbyStatus()
+    if volume.missing:
+        yield f"it is gone from its machine: {advise_on_loss(volume.name, volume.application)}"
+    yield from (volume.error, standby.error)
+    if standby.verdict.has_failed or not (standby.verdict.is_proved or standby.is_pending):
+        yield standby.verdict.evidence
+    yield from (standby.warning, status.backup_error)
+    for kind, verification in status.verified.items():
+        if verification.error:
+            yield f"the verification of its {kind} has failed: {verification.error}"
+
+
+def _conclude(status: VolumeStatus) -> VolumeStatus:
+    problems = tuple(dict.fromkeys(filter(None, _list_problems(status))))
+    return replace(status, at_risk=_describe_risk(status), problems=problems)
+
+
+def list_data_notices(records: ClusterRecords) -> Iterator[Notice]:
+    """Yield the notices about copies of data."""
+    yield from list_standby_notices(records)
+
+
 class Statuses:
     """Describes the data of a registry."""
 
     def __init__(self, records: ClusterRecords) -> None:
         self._records, self._users = records, Users(records)
         self._standbys = {
-            name: _describe_standby(own, self._users, records) for name, own in self._users.protected.items()
+            name: describe_standby(own, self._users, records) for name, own in self._users.protected.items()
         }
 
     def _find_standby(self, volume: Volume) -> tuple[StandbyStatus | None, str]:
         """Return a volume's standby, with the id of its machine."""
         if own := self._users.protection(volume):
             status = self._standbys[own.application]
-            has_it = own.copy and not own.copy.lacks([volume])
-            return (status, own.copy.machine) if own.copy and has_it else (StandbyStatus(error=status.error), "")
+            if own.copy and not own.copy.lacks([volume]):
+                return status, own.copy.machine
+            verdict = Verdict(evidence="it is in no standby copy yet") if status.verdict.is_proved else status.verdict
+            return replace(status, host="", time=0, verdict=verdict), ""
         copies = (one for one in self._records.snapshots.values() if one.is_copy and not one.lacks([volume]))
         copy = max(copies, key=lambda one: one.name, default=None)
         return (StandbyStatus(self._records.host_name(copy.machine), copy.time), copy.machine) if copy else (None, "")
@@ -156,8 +130,6 @@ class Statuses:
         verified = {
             kind: one for kind, one in record.verified.items() if one.place == places[kind] and volume.id in one.ids
         }
-        if standby and verified.get(STANDBY, Verification()).error:
-            standby = replace(standby, ready=False)
         backup, error = _judge_backup(volume, record, verified)
         may_be_left = bool(units) and all(users.units[name].needs.may_leave_data for name in units)
         return replace(
@@ -175,5 +147,5 @@ class Statuses:
     def list_all(self) -> list[VolumeStatus]:
         """Return all data, by name and machine; the old copies that moves have left come last."""
         volumes = (self._records.found | self._records.volumes).values()
-        rows = [*map(self.describe, volumes), *self._describe_copies()]
+        rows = map(_conclude, [*map(self.describe, volumes), *self._describe_copies()])
         return sorted(rows, key=lambda one: (bool(one.volume.kept_until), one.volume.name, one.host))

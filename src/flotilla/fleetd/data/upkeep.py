@@ -17,11 +17,12 @@ from functools import partial
 from typing import Any, TypeVar
 
 from ... import etcd as e
-from ...common.unit.faults import DISK
+from ...common.unit.faults import DISK, NETWORK
+from ...common.unit.standbys import STANDBY_RETRY
 from ...messages.machine_calls import RemoveVolume
 from ...messages.machine_requests import Call, MachineRequest
 from ...messages.volume_calls import InspectVolume, MarkVolumes
-from ...messages.volumes import STANDBY_RETRY, UNCHECKED, VOLUME_NAME, Marker, Volume
+from ...messages.volumes import UNCHECKED, VOLUME_NAME, Marker, Volume
 from ...runtime.tasks import cancel_and_wait
 from ..leader.conflicts import Activity, judge
 from ..leader.loop import LeaderLoop
@@ -29,6 +30,7 @@ from .inventory import list_global_data
 from .moves import Move
 from .standby import OVERDUE, Standbys, fault_of, is_overdue, may_fail_over, needless
 from .standby_checks import CHECK_SECONDS, Readiness
+from .standby_verdict import permits_failover
 from .users import Key, Protected, Users
 from .volume_store import Ask, VolumeStore, clear_leftover, write_records
 from .work import Worker, WorkError
@@ -210,7 +212,7 @@ class VolumeUpkeep:
             if is_overdue(own, now) and not records.is_gone(own.machine):  # also during a move, which may take hours
                 yield ("late", name), ("late", name), 0.0, partial(standbys.mark_late, name)
             if any(one.move for one in own.volumes):
-                yield from self._list_deadlines(own)
+                yield from self._list_deadlines(own, users)
                 continue
             yield from self._list_checks(own)
             if records.is_gone(own.machine):
@@ -219,13 +221,14 @@ class VolumeUpkeep:
                 continue
             if fault_of(own, users, records):
                 yield ("failover", name), ("fault", name), 5.0, partial(standbys.leave_fault, name)
-            yield from self._copying(own)
+            yield from self._copying(own, users)
 
-    def _list_deadlines(self, own: Protected) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
+    def _list_deadlines(self, own: Protected, users: Users) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
         first, machine = own.volumes[0], self._leader.records.presence.get(own.machine)
         if not first.move or not first.is_stopped or first.move.kind.uses_standby_copy:
             return
-        if machine and DISK in machine.faults and own.copy and own.copy.is_fit:
+        is_failing = machine and machine.faults.keys() & {DISK, NETWORK}
+        if is_failing and permits_failover(own, users, self._leader.records):
             subject = "deadline", first.move.token
             yield subject, subject, 0.0, partial(self._standbys.limit_last_copy, own.application, first.move.token)
 
@@ -244,9 +247,9 @@ class VolumeUpkeep:
             yield ("check", machine), ("first check", own.copy.name), 5.0, check
         yield ("check", machine), ("check", machine), CHECK_SECONDS, check
 
-    def _copying(self, own: Protected) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
+    def _copying(self, own: Protected, users: Users) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
         records, standbys, name, now = self._leader.records, self._standbys, own.application, time.time()
-        if (left := standbys.due_at(own) - now) > 0:
+        if (left := standbys.due_at(own, users) - now) > 0:
             self._next_look = min(self._next_look, time.monotonic() + left)
         elif (own.copy and own.copy.is_of(own.volumes)) or not judge(records, Activity.FIRST_COPY, [name]).obstacle:
             yield ("standby", name), ("copy", name, own.machine), 0.5, partial(standbys.copy, name)

@@ -18,12 +18,13 @@ from typing import Any, TypeVar
 from ... import etcd as e
 from ...common.network import Peer
 from ...common.reserved_ports import REPLICA_PORTS
+from ...common.unit.faults import NETWORK
 from ...messages.data_calls import DiscardStaged, InstallVolumes, StageVolumes
 from ...messages.errors import VersionError
 from ...messages.machine_requests import Call, MachineReport, MachineRequest
 from ...messages.protection import RestoredVolume, RestorePlan, SavedVolume
 from ...messages.releases import Release
-from ...messages.volume_calls import DropSnapshots, PromoteSnapshot, ReceiveSnapshot, SendSnapshot
+from ...messages.volume_calls import DirectPeer, DropSnapshots, PromoteSnapshot, ReceiveSnapshot, SendSnapshot
 from ...messages.volumes import STANDBY, UNCHECKED, StoredSnapshot, Volume, format_aside_label
 from ...spec.deployment import Deployment
 from ...store.model import RecordError, decode_record, encode_record
@@ -57,6 +58,13 @@ def describe_snapshot(records: ClusterRecords, own: Protected, name: str, now: f
         release=find_settled_release(records, own.application),
         migrations=list_applied(records, own.application),
     )
+
+
+def find_direct_peers(records: ClusterRecords, *machines: str) -> list[DirectPeer]:
+    """Return how the ends of a copy reach each other if the tunnels of one have failed; else an empty list."""
+    ends = [records.presence.get(machine) for machine in machines]
+    peers = [DirectPeer(one.ip, one.stream_certificate) for one in ends if one and one.stream_certificate]
+    return peers if len(peers) == len(ends) and any(one and NETWORK in one.faults for one in ends) else []
 
 
 async def read_current(client: e.Etcd, records: ClusterRecords, application: str) -> tuple[Release, Deployment]:
@@ -213,6 +221,8 @@ class Worker:
         there, here = await self.address(target), await self.address(own.machine)
         send = SendSnapshot(content, generations(own.volumes), there, port, password, keep, then.token if then else "")
         receive = ReceiveSnapshot(content, here, port, password, keep, final=then is not None)
+        if ends := find_direct_peers(self.leader.records, own.machine, target):
+            send, receive = replace(send, direct=ends[1]), replace(receive, direct=ends[0])
         more = [replace(then, snapshot=snapshot)] if then else []
         await run_together(self.request(own.machine, send), self.request(target, receive, *more))
         before = self.snapshot(target, name)

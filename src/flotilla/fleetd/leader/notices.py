@@ -23,7 +23,7 @@ from ...messages.protection import CHECK, COMMITTED, MIGRATE, RESTORE, VERIFY
 from ...messages.releases import ReleaseStatus
 from ...messages.service_names import name_replica, short_name
 from ...messages.verdict import time_text
-from ...messages.volumes import BACKUP, UNCHECKED, StoredSnapshot, VolumeIndex, advise_on_loss
+from ...messages.volumes import BACKUP, VolumeIndex, advise_on_loss
 from ...store import model
 from ...store.model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
 from .records import ClusterRecords
@@ -367,24 +367,6 @@ def of_backups(records: ClusterRecords, now: float) -> Iterator[Notice]:
             yield Notice("release", f"{name} backups", f"{name}: {record.warning}", is_advice=True)
 
 
-def _list_standby_problems(one: StoredSnapshot, records: ClusterRecords) -> Iterator[Notice]:
-    name = one.application
-    if one.error:
-        yield Notice("release", f"{name} standby", f"{name}: {one.error}", lasts=SOON)
-    obstacle = f"its standby machine {records.host_name(one.machine)} {one.obstacle}" * (
-        one.obstacle not in ("", UNCHECKED)
-    )
-    if (problem := obstacle or one.warning) and one.is_copy and not one.late:
-        yield Notice("release", f"{name} standby check", f"{name}: {problem}", lasts=SOON if obstacle else LATER)
-    if one.late and all(
-        other.late or not other.is_copy for other in records.snapshots.values() if other.application == name
-    ):
-        text = (
-            f"the standby copy of {name} is of {time_text(one.time)}, too old for a failover: see 'flotilla volume ls'"
-        )
-        yield Notice("release", f"{name} standby late", text, public=True)
-
-
 def _list_unseen_writes(records: ClusterRecords) -> Iterator[Notice]:
     """Yield a notice for project files that were written to on another machine than the one that a replica runs on."""
     index = VolumeIndex(records.volumes.values())
@@ -404,11 +386,8 @@ def _list_unseen_writes(records: ClusterRecords) -> Iterator[Notice]:
 
 
 def of_volumes(records: ClusterRecords) -> Iterator[Notice]:
-    """Volumes that a drain has not brought away, what failovers have lost, and standby copies that fail."""
+    """Volumes that a drain has not brought away, and what failovers have lost."""
     yield from _list_unseen_writes(records)
-    for one in records.snapshots.values():
-        if one.application in records.applications:
-            yield from _list_standby_problems(one, records)
     for (machine, name), volume in records.volumes.items():
         if volume.loss:
             subject = f"{volume.application} failover {volume.loss_time}"

@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -26,6 +26,7 @@ from . import alarms
 from . import notices as n
 from .loop import LeaderLoop
 from .problems import list_certain
+from .records import ClusterRecords
 
 log = logging.getLogger(__name__)
 
@@ -40,6 +41,7 @@ class Notifier:
     :param login: the file that a login shows
     :param command: the path of the file with the command to run, like ``heartbeat`` that with a URL; "" for none
     :param outage: of a member of etcd
+    :param judge_data: yields the problems of standbys and other copies
     :param list_expiring: returns the notices of access keys, whose records the leader may not read
     """
 
@@ -53,7 +55,9 @@ class Notifier:
         heartbeat: str = "",
         outage: alarms.OutageAlarm | None = None,
         list_expiring: Callable[[], Awaitable[list[n.Notice]]] | None = None,
+        judge_data: Callable[[ClusterRecords], Iterable[n.Notice]] = lambda _records: (),
     ) -> None:
+        self._judge_data = judge_data
         self._heartbeat, self._outage, self._list_expiring = heartbeat, outage, list_expiring
         self._heartbeat_problem = ""
         self._sending: asyncio.Task[None] | None = None
@@ -174,6 +178,7 @@ class Notifier:
         answering = await self._leader.etcd.answering()
         problems = [
             *list_certain(records, machines, answering, time.time()),
+            *self._judge_data(records),
             *n.list_double_holders(records),
             *n.of_units(records),
             *expiring,

@@ -27,7 +27,7 @@ from ...spec.protection import VerifySettings
 from ...spec.request import Deploy, Policy, ReleaseRequest
 from ...store.files import FileError
 from ..data.standby_checks import Readiness
-from ..data.status import judge_placement
+from ..data.standby_verdict import judge_placement
 from ..data.users import Users
 from ..data.work import WorkError, read_current, run_together
 from ..releases.admission import Admission

@@ -29,7 +29,7 @@ from ...common.network import Peer
 from ...common.reserved_ports import STREAM_PORT
 from ...common.unit.name import is_machine_id
 from ...messages import stream_calls as calls
-from ...runtime.certificate import build_self_signing_command
+from ...runtime.certificate import PEER_CERTIFICATE, PEER_KEY, build_self_signing_command, make_peer_context
 from ...runtime.link import GoneError, Link, MachineCall
 from ...store.keys import Keys
 from ...store.model import Machine, RecordError, decode_machine, decode_record
@@ -43,7 +43,6 @@ HANDSHAKES = 64
 _ID_BYTES = 32
 #: Comes before the id in a request for a promise. It is no id, so an older fleetd closes the connection.
 _FOR_PROMISE = "promise".ljust(_ID_BYTES)
-_NO_CHECK_TIME = 0x200000  # OpenSSL's X509_V_FLAG_NO_CHECK_TIME: clocks need not agree
 
 Serve = Callable[[Link, MachineCall], Awaitable[None]]
 
@@ -78,7 +77,7 @@ class Identity:
     """
 
     def __init__(self, folder: Path) -> None:
-        self._key, self._file = folder / "streams.key", folder / "streams.crt"
+        self._key, self._file = folder / PEER_KEY, folder / PEER_CERTIFICATE
         self.certificate = self._read() or self._make()
 
     def _read(self) -> str:
@@ -97,16 +96,7 @@ class Identity:
 
     def make_context(self, certificate: str, is_server: bool) -> ssl.SSLContext:
         """Return a context that shows this certificate, and trusts that of one machine. Raises OSError."""
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if is_server else ssl.PROTOCOL_TLS_CLIENT)
-        context.minimum_version = ssl.TLSVersion.TLSv1_3
-        context.check_hostname, context.verify_mode = False, ssl.CERT_REQUIRED
-        context.verify_flags |= _NO_CHECK_TIME
-        context.load_cert_chain(self._file, self._key)
-        try:
-            context.load_verify_locations(cadata=base64.b64decode(certificate))
-        except ValueError:
-            raise OSError("its fleetd has no certificate for streams: run site.yml") from None
-        return context
+        return make_peer_context(self._key.parent, certificate, is_server)
 
 
 class Peers:

@@ -723,6 +723,7 @@ def look(units: t.Sequence[dict[str, t.Any]] = (), *found: dict[str, str]) -> li
 DRAIN = Exchange("POST", f"/fleet/v1/machines/{M1}/drain?volumes=move", status=204)
 # A repeated drain first looks for replicas whose final backup has failed.
 NONE_KEPT = look()[0]
+NO_STANDBY = Exchange("GET", "/fleet/v1/volumes", answer={})
 HERE = placed("a.service", "launched", "launched")
 MOVED = {**HERE, "machineID": M2, "moved": f"leaves machine {M1}, which is being drained"}
 STICKS = {**HERE, "currentState": "inactive", "reason": f"sticks to machine {M1}, which is being drained"}
@@ -744,6 +745,7 @@ def test_a_drain_waits_until_the_machine_is_empty_and_its_units_are_up(run_modul
         no_events(),
         *look([MOVED], state("a.service", "activating", "start-pre", M2)),
         *look([MOVED], state("a.service", machine=M2)),
+        NO_STANDBY,
     )
     result = run_module("fleet_machine", endpoint=server.url, machine="f1", drained=True, _ansible_diff=True)
     assert (result["changed"], result["machine"]["draining"], result["homeless"]) == (True, True, {})
@@ -760,8 +762,8 @@ def test_a_drain_waits_until_the_machine_is_empty_and_its_units_are_up(run_modul
     ],
 )
 def test_a_drain_fails_for_a_unit_that_is_down_unless_that_is_allowed(run_module, api, again, seen, why):
-    run = [one_machine(name="core-01", draining=again), NONE_KEPT if again else DRAIN, *seen]
-    server = api(*run, *run)
+    run = [one_machine(name="core-01", draining=again), *([NONE_KEPT, NO_STANDBY] if again else [DRAIN]), *seen]
+    server = api(*run, *run, NO_STANDBY)
     result = run_module("fleet_machine", endpoint=server.url, machine=M1, drained=True)
     assert result["failed"]
     assert why in result["msg"]
@@ -781,13 +783,27 @@ def test_an_undrain_fails_for_a_unit_that_does_not_come_back(run_module, api):
     assert "a.service failed" in run_module("fleet_machine", endpoint=server.url, machine=M1, drained=False)["msg"]
 
 
+def test_a_drain_fails_while_no_other_machine_has_the_standby_copy(run_module, api):
+    def list_volumes(**standby):
+        copy = {"volume": {"machine": M1, "application": "shop"}, "kind": "standby"}
+        data = {"volume": {"machine": M2, "application": "shop"}, "units": ["db"], "standby": standby}
+        return Exchange("GET", "/fleet/v1/volumes", answer={"volumes": [copy, data]})
+
+    due = {"verdict": {"finding": "failed", "evidence": "it is drained"}, "is_pending": True}
+    server = api(one_machine(), DRAIN, *look(), list_volumes(**due), list_volumes(**due, error="its copy fails"))
+    result = run_module("fleet_machine", endpoint=server.url, machine=M1, drained=True)
+    assert result["msg"].endswith("is drained. shop runs, but its copy fails")
+
+
 def test_a_drained_machine_is_left_alone(run_module, api):
-    server = api(one_machine(draining=True), NONE_KEPT, *look())
+    server = api(one_machine(draining=True), NONE_KEPT, NO_STANDBY, *look(), NO_STANDBY)
     assert run_module("fleet_machine", endpoint=server.url, machine=M1, drained=True)["changed"] is False
 
 
 def test_a_drain_that_does_not_end_names_the_units(run_module, api):
-    server = api(one_machine(draining=True), NONE_KEPT, *look([HERE], state("a.service", "deactivating", "stop")))
+    server = api(
+        one_machine(draining=True), NONE_KEPT, NO_STANDBY, *look([HERE], state("a.service", "deactivating", "stop"))
+    )
     result = run_module(
         "fleet_machine", endpoint=server.url, machine=M1, drained=True, allow_downtime=True, timeout=1e-6
     )
@@ -802,7 +818,7 @@ def test_a_drain_that_does_not_end_names_the_units(run_module, api):
     ],
 )
 def test_a_timeout_is_no_downtime_that_could_be_allowed(run_module, api, seen):
-    server = api(one_machine(draining=True), NONE_KEPT, *seen)
+    server = api(one_machine(draining=True), NONE_KEPT, NO_STANDBY, *seen)
     result = run_module(
         "fleet_machine", endpoint=server.url, machine=M1, drained=True, allow_downtime=True, timeout=1e-6
     )
@@ -811,7 +827,7 @@ def test_a_timeout_is_no_downtime_that_could_be_allowed(run_module, api, seen):
 
 def test_a_drain_does_not_wait_for_a_job_that_has_finished(run_module, api):
     job = {**HERE, "currentState": "inactive", "reason": "has run to completion"}
-    server = api(one_machine(), DRAIN, *look([job]))
+    server = api(one_machine(), DRAIN, *look([job]), NO_STANDBY)
     result = run_module("fleet_machine", endpoint=server.url, machine=M1, drained=True, timeout=1e-6)
     assert (result.get("failed"), result["homeless"]) == (None, {})
 

@@ -53,6 +53,14 @@ function release(application) {
 
 const copyAge = (application, time) => (time ? ago(time) : application.has_data ? "none" : "");
 
+/** The age of the standby copy, and fleetd's verdict unless that is "proved". */
+function standby(application) {
+  const age = copyAge(application, application.standby), { standby_verdict: verdict } = application;
+  if (!verdict || verdict.finding === "proved") return age;
+  const hasFailed = verdict.finding === "failed";
+  return h("span", { title: verdict.evidence ?? "" }, wrong(hasFailed ? "no failover" : "not proved", hasFailed), h("small", { textContent: age }));
+}
+
 function listRow(application) {
   const { name, addresses = [], clone_of: source } = application, jobs = jobsOf(application), failed = jobs.filter(hasFailed).length;
   const first = addresses.find(({ url }) => url.startsWith("http")) ?? addresses[0];
@@ -63,7 +71,7 @@ function listRow(application) {
     running(servedBy(application)),
     jobs.length ? wrong(failed ? `${failed} of ${jobs.length} failed` : String(jobs.length), failed > 0) : "",
     copyAge(application, application.backup),
-    copyAge(application, application.standby),
+    standby(application),
   ];
 }
 
@@ -157,7 +165,7 @@ async function rollBack(application, number) {
 
 function drawApplication(application) {
   const { name, addresses = [], releases } = application, jobs = jobsOf(application);
-  const facts = [["Address", addresses.length && h("span", {}, ...addresses.flatMap((one) => [link(one), " "]))], ["Release", release(application)], ["Backup", copyAge(application, application.backup)], ["Standby", copyAge(application, application.standby)], ["Clone of", application.clone_of]];
+  const facts = [["Address", addresses.length && h("span", {}, ...addresses.flatMap((one) => [link(one), " "]))], ["Release", release(application)], ["Backup", copyAge(application, application.backup)], ["Standby", standby(application)], ["Clone of", application.clone_of]];
   $("application-title").textContent = name;
   fill($("about"), ...facts.filter(([, value]) => value).map(([key, value]) => h("div", {}, h("dt", { textContent: key }), h("dd", {}, value))));
   fill($("services"), table(["Service", "Running", ...GRAPHS.map(([title]) => title)], serviceRows(application)), ...(view.figures?.silent ?? []).map((text) => h("p", {}, wrong(text))));
