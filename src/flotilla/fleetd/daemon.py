@@ -279,8 +279,9 @@ class Daemon:
         self.executor = Executor(self.etcd, keys, self.machine.id, self.agent.local.services)
         streams = StreamServer(self.agent.local.services)
         self.registry.peers = self.peers = Peers(self.registry.etcd, keys, self.machine.id, identity, streams.serve)
-        ttl = config.machine_ttl
-        self.holder = Holder(self.agent, state_files, identity.certificate, ttl, self.peers.ask_promise)
+        # Without users site.yml removes no lost machine's records, and one with promisers would refuse every restore.
+        ttl, certificate = config.machine_ttl, identity.certificate if users["machine"].name else ""
+        self.holder = Holder(self.agent, state_files, certificate, ttl, self.peers.ask_promise)
         self.peers.giver = self.giver = Giver(self.agent, state_files, ttl)
         self.executor.read_promise, self.leader.promises.ask = self.giver.count_left, self.registry.ask
         self.presence.list_running = self.agent.fence.list_spared
