@@ -84,7 +84,8 @@ _MACHINE = _record(
     faults=_each(_hide),
 )
 _RELEASE = _record(
-    "number state created author commit rollback_to monitor migrations seen ended summary",
+    "number state created author commit rollback_to monitor migrations seen ended summary unobserved",
+    verdict=_record("finding time", evidence=_hide),
     changes=_record("service action detail"),
     progress=_record("service done machines", detail=_hide),
     message=_hide,
@@ -141,7 +142,11 @@ RESOURCES: dict[str, Filter | None] = {
         applications=_record(
             "name backup standby has_data clone_of",
             standby_verdict=_record("finding time", evidence=_hide),
-            releases=_record("number state created author commit summary is_current", message=_hide),
+            releases=_record(
+                "number state created author commit summary is_current verdict needs_attention",
+                message=_hide,
+                evidence=_hide,
+            ),
             replicas=_record(
                 "name service unit state machine image next_run",
                 reason=_hide,
