@@ -253,7 +253,7 @@ class UnitState:
     crashes: int = 0
     """How often this content of a replica has ended and been started again by systemd, since fleetd has watched it."""
     error_revision: int = 0
-    """The revision of the unit that ``error`` is about; 0 if it holds for any."""
+    """The revision of the unit that ``error`` is about, or else whose one run has failed; 0 if it holds for any."""
     updating: bool = False
     """The machine is replacing the content ``hash`` by a reload, so that content may have stopped running."""
 

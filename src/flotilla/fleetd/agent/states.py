@@ -84,12 +84,13 @@ class UnitStates(dict[str, ActiveState]):
         elif local.has_ended and self.is_inactive(name):
             seen = FAILED if local.failed else EXITED  # as on the machine where it has run
         revision = want.revision if want and local.is_copy_of(want) else local.revision
+        failed_run = local.revision if local.once and seen.active == "failed" else 0
         return UnitState(
             *(name, machine, local.hash, seen.load, seen.active, seen.sub),
             job=local.job,
             done=local.revision if local.done and local.once else 0,
             error=error,
-            error_revision=revision if error else 0,
+            error_revision=revision if error else failed_run,
             digest=local.digest if local.services else "",
             given_up=local.given_up is not None,
             last_error=self.last_reasons.get(name, "") if seen.active == "activating" and not error else "",

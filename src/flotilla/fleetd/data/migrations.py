@@ -27,6 +27,12 @@ def list_pending(records: ClusterRecords, *applications: str) -> set[str]:
     )
 
 
+def list_failed_migrations(records: ClusterRecords, application: str) -> set[str]:
+    """Return the units whose last run has failed, as on restored data. Nothing starts them again by itself."""
+    failed = {(state.name, state.hash) for state in records.states.values() if state.active == "failed"}
+    return {unit.name for unit in _list_migrations(records, application) if (unit.name, unit.hash) in failed}
+
+
 def has_stopped_service(records: ClusterRecords, application: str, besides: Collection[str] = ()) -> bool:
     """Whether a person has stopped a service with data, without which a migration could not run."""
     own = (one for one in records.units.values() if one.application == application and one.name not in besides)

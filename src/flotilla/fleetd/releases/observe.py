@@ -37,7 +37,7 @@ def _pick_error(state: UnitState, unit: Unit | None) -> str:
 
 def _is_unstarted(state: UnitState, unit: Unit) -> bool:
     """Whether a machine has yet to start a launched unit. A job that runs again has the same hash as its last run."""
-    return state.job == LOADED or (unit.is_job and state.done not in (0, unit.revision))
+    return state.job == LOADED or (unit.is_job and (state.done or state.error_revision) not in (0, unit.revision))
 
 
 def _is_updating(records: ClusterRecords, state: UnitState) -> bool:

@@ -56,7 +56,7 @@ from ...spec.deployment import Deployment
 from ...store.files import FileError, name_secrets_file
 from ...store.model import LAUNCHED, JobState, RecordError, Target, Unit, encode_record, encode_target, encode_unit
 from ..cluster.remote_exec import Answer, Request, ask_machine
-from ..data.migrations import has_stopped_service, list_pending
+from ..data.migrations import has_stopped_service, list_failed_migrations, list_pending
 from ..data.users import RefusedError
 from ..data.volume_store import VolumeStore
 from ..data.work import Worker, WorkError, read_current
@@ -430,11 +430,12 @@ class Phase:
         ids = sorted(machines)
         return dict(zip(ids, await asyncio.gather(*(self._worker.ask(one, request) for one in ids)), strict=True))
 
-    def _list_lacking_migrations(self) -> set[str]:
-        """Return those that have to run again as the data have gone back in time, if they can now."""
+    def _list_lacking_migrations(self, release: Release) -> set[str]:
+        """Return those that have failed, or that data lack after going back in time, if they can run now."""
         records = self._leader.records
         can_run = self._status.state == DEPLOYING and not has_stopped_service(records, self._name)
-        return list_pending(records, self._name) if can_run else set()
+        failed = list_failed_migrations(records, self._name).difference(release.migrations)
+        return list_pending(records, self._name) | failed if can_run else set()
 
     async def _store_units(self, release: Release, step: Sequence[Action], claims: Mapping[str, Claims]) -> None:
         # A machine that has given up an update tries it again when the unit has another revision.
@@ -442,7 +443,7 @@ class Phase:
         # A unit that a person has destroyed and submitted again has lost its claims.
         stored = self._leader.records.units
         unclaimed = {name for name in claims if name in stored and stored[name].claims != claims[name]}
-        again = given_up | unclaimed | self._list_lacking_migrations()
+        again = given_up | unclaimed | self._list_lacking_migrations(release)
         changed = [one for one in step if one.kind != "none" or one.name in again]
         started = {action.name for action in changed}.intersection(release.migrations)
         if started and self._status.state == DEPLOYING:
