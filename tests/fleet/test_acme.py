@@ -140,7 +140,8 @@ def test_what_a_host_answers(sent: bytes, answer: str | None, monkeypatch: pytes
         far.sendall(sent)
         monkeypatch.setattr(socket, "create_connection", lambda *_: near)
         assert acme._answer("192.0.2.1", "shop.example", "/word") == answer
-        assert far.recv(100).startswith(b"GET /word HTTP/1.1\r\nHost: shop.example\r\n")
+        first, *headers = far.recv(1000).splitlines()
+        assert (first, b"Host: shop.example" in headers) == (b"GET /word HTTP/1.1", True)
 
 
 def test_the_responder_serves_tokens_alone_at_one_address_and_not_as_root(tmp_path: Path) -> None:

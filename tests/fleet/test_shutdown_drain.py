@@ -11,7 +11,8 @@ from unittest.mock import AsyncMock
 import pytest
 from fakes import FakeMachine, put
 from support.commands import ROOT
-from support.wait import wait_async
+from support.wait import wait, wait_async
+from test_standby import status, write
 
 from flotilla.fleetd.host.systemd import Ended
 from flotilla.fleetd.maintenance import shutdown_drain
@@ -97,6 +98,19 @@ async def test_a_replica_that_does_not_come_up_elsewhere_holds_it_for_a_limited_
     await running
     assert least <= time.monotonic() - begun < most
     assert is_released(first)
+
+
+def test_a_database_that_the_drain_has_stopped_still_gives_its_last_copy(shop):
+    shop.cluster.volumes["a"] = {"shop_data"}
+    write(shop)
+    shop.ok("up", "--monitor=0")
+    second = status(shop).standby.host[-1]
+    first = shop.cluster.machines[0]
+    shop.cluster.call(first.presence.tell_draining)
+    wait("its stop", SECONDS, lambda: not first.agent.local)
+    shop.cluster.run(shop.cluster.api.volumes.hand_over(first.id))
+    volume = status(shop).volume
+    assert (volume.machine[0], volume.loss) == (second, "")
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,7 @@ from .plan import Cluster, Host, HostsError
 from .system import Progress, check_disk, locked, remove_tree, run, write_file
 
 _LOCK_TIMEOUT = 300.0
-_STOP_TIMEOUT = 30.0
+_STOP_TIMEOUT = 150.0  # a machine first waits up to two minutes for its replicas to move
 _DOWN_TIMEOUT = 3.0  # nothing of the disks is kept, so a unit that is slow to end is not waited for
 #: Names a file to which ``down`` appends the processor seconds that the cluster's hosts have used.
 USAGE_VARIABLE = "FLOTILLA_HOSTS_USAGE"
