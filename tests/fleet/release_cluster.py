@@ -95,6 +95,8 @@ class ReleaseCluster:
         self.owners: dict[str, str] = {}
         self.tasks: list[Task] = []
         self.snapshots: dict[tuple[str, str], StoredSnapshot] = {}
+        self.files: dict[str, int] = {}
+        """How many each volume has, by its name."""
         self.obstacles: dict[str, str] = {}
         self.restored_into_pool: set[str] = set()
         self.backups: list[Backup] = []
@@ -341,6 +343,7 @@ class ReleaseCluster:
                 self.volumes[letter].update(call.generations)
             case volume_calls.SendSnapshot(content) | volume_calls.ReceiveSnapshot(content):
                 self.snapshots[letter, content.application] = content
+                return dict(self.files) if isinstance(call, volume_calls.SendSnapshot) else None
             case volume_calls.DropSnapshots(application):
                 self.snapshots.pop((letter, application), None)
         return call.empty

@@ -199,6 +199,7 @@ class ReleaseStatus:
     :ivar changes: empty if it only waits for units that were not up
     :ivar monitor: seconds for which it is watched once it is up
     :ivar migrations: services that run once and were started by it
+    :ivar way_back: how to get the data from before those, in words; "" if no copy was kept
     :ivar message: why it failed
     :ivar logs: the last lines of the unit that failed
     :ivar seen: whether a client has reported its failure to a person; until then the cluster has a notice
@@ -227,6 +228,7 @@ class ReleaseStatus:
     unobserved: bool = False
     answered: tuple[str, ...] | None = None
     addresses: tuple[AddressReport, ...] = ()
+    way_back: str = ""
 
     def __post_init__(self) -> None:
         """Derive the verdict of a release that has not stayed up, and of one that protocol 2 has stored without any."""
@@ -271,7 +273,8 @@ class ReleaseStatus:
         """What to add to the message of a rollback, which does not undo migrations; "" if none has run."""
         if not self.migrations or self.state != ROLLED_BACK:
             return ""
-        return f"; the migration {', '.join(self.migrations)} has run, and was not undone"
+        way_back = self.way_back or "no copy of the data from before it was kept"
+        return f"; the migration {', '.join(self.migrations)} has run, and was not undone: {way_back}"
 
     def summary(self, application: str) -> str:
         """Return what the release does in a few words, such as ``update web (image)``."""

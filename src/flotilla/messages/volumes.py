@@ -116,7 +116,7 @@ class Volume:
     :ivar leftovers: ids of the machines that may still have a copy from a move, each with that move's token
     :ivar loss: what its last failover has lost, for a day
     :ivar loss_time: when that was, in seconds since the epoch
-    :ivar kept_until: for the old copy that a move has left, when it is removed, in seconds since the epoch; else 0
+    :ivar kept_until: when a copy from before a move, a migration or a loss goes, in seconds since the epoch; else 0
     :ivar id: stays the same through moves and restores, and differs from that of any other volume of this name
     :ivar missing: whether its machine has reported that it lacks these data
     :ivar copy_of: for data that were set aside, and for an old copy, the volume that they were
@@ -213,6 +213,7 @@ class StoredSnapshot:
     :ivar migrations: those that had run by then: the hash of each unit, by its name
     :ivar obstacle: why the machine has said that it could not take a failover
     :ivar warning: what else the last check has found, for a notice
+    :ivar files: how many each volume has in it, by name; they are counted up to a thousand
     """
 
     application: str
@@ -228,6 +229,7 @@ class StoredSnapshot:
     migrations: Mapping[str, str] = field(default_factory=dict)
     obstacle: str = ""
     warning: str = ""
+    files: Mapping[str, int] = field(default_factory=dict)
 
     @property
     def key(self) -> tuple[str, str]:

@@ -28,6 +28,7 @@ from ...messages.volumes import (
 )
 from ..leader.notices import Notice
 from ..leader.records import ClusterRecords
+from .kept_copies import list_emptied_notices
 from .standby_verdict import describe_standby, list_standby_notices
 from .users import Users
 
@@ -86,6 +87,7 @@ def _conclude(status: VolumeStatus) -> VolumeStatus:
 def list_data_notices(records: ClusterRecords) -> Iterator[Notice]:
     """Yield the notices about copies of data."""
     yield from list_standby_notices(records)
+    yield from list_emptied_notices(records)
 
 
 class Statuses:

@@ -10,7 +10,7 @@ import asyncio
 import logging
 import secrets
 import time
-from collections.abc import Awaitable, Callable, Collection, Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import reduce
 from typing import Any, TypeVar
@@ -31,6 +31,7 @@ from ...store.model import RecordError, decode_record, encode_record
 from ..leader.loop import LeaderLoop
 from ..leader.promises import RETRY_SECONDS, explain_silence, list_promisers
 from ..leader.records import ClusterRecords
+from .kept_copies import Keeping, plan_for_emptied
 from .migrations import find_settled_release, list_applied
 from .users import Protected
 from .volume_store import Ask, record_volumes, write_records
@@ -170,6 +171,43 @@ class Worker:
         while (known := leader.records.snapshots.get(key)) and (new := change(known)) != known:
             await leader.await_write(write_records(self.etcd, leader.records, guards=[leader.guard], snapshots=[new]))
 
+    async def _make_volumes(self, volumes: Sequence[Volume], origin: str, application: str, snapshot: str) -> None:
+        """Make and record copies in the pools of their machines: of a snapshot, or without one of the volumes."""
+        if new := [one for one in volumes if one.key not in self.leader.records.volumes]:
+            filled = tuple(RestoredVolume(one, SavedVolume(one.copy_of, one.machine), in_pool=True) for one in new)
+            await self.fill(RestorePlan(origin, application, filled, snapshot=snapshot), snapshot or new[0].label)
+            await record_volumes(self.etcd, self.leader.keys, new)
+
+    async def keep(self, keeping: Keeping, origin: str, application: str, snapshot: str = "") -> None:
+        """Make copies that are kept for a while, and then have the upkeep remove those that they supersede."""
+        await self._make_volumes(keeping.new, origin, application, snapshot)
+        leader = self.leader
+        while old := [
+            replace(known, kept_until=one.kept_until)
+            for one in keeping.superseded
+            if (known := leader.records.volumes.get(one.key)) and known.kept_until > one.kept_until
+        ]:
+            await leader.await_write(write_records(self.etcd, leader.records, old, guards=[leader.guard]))
+
+    async def _keep_emptied(self, own: Protected, files: Mapping[str, int]) -> None:
+        """Keep what a new snapshot with so many files would be the end of, if any machine still has it.
+
+        That is best done beside the volumes, where one of them can be restored while the others stay.
+        """
+        failure = None
+        for last in filter(None, (self.snapshot(own.machine, own.application), own.copy)):
+            keeping = plan_for_emptied(self.leader.records, own.volumes, last, files, time.time())
+            if keeping.new:
+                try:
+                    return await self.keep(keeping, STANDBY, own.application, last.name)
+                except WorkError as error:
+                    failure = (
+                        f"{keeping.new[0].copy_of} was emptied, and its last full copy cannot be set aside: {error}"
+                    )
+        if failure:
+            raise WorkError(failure)
+        return None
+
     async def rescue(self, copy: StoredSnapshot) -> None:
         """Set aside, as volumes, what may be nowhere but in a standby copy, before that is replaced or removed."""
         if not (names := copy.list_orphans(self.leader.records.volumes.values())):
@@ -177,10 +215,7 @@ class Worker:
         label = format_aside_label(copy.time)
         kept = Volume("", copy.machine, copy.application, used=True, label=label)
         volumes = [replace(kept, name=f"{name}.{label}", copy_of=name) for name in names]
-        new = (one for one in volumes if one.key not in self.leader.records.volumes)
-        filled = tuple(RestoredVolume(one, SavedVolume(one.copy_of, copy.machine), in_pool=True) for one in new)
-        await self.fill(RestorePlan(STANDBY, copy.application, filled, snapshot=copy.name), copy.name)
-        await record_volumes(self.etcd, self.leader.keys, volumes)
+        await self._make_volumes(volumes, STANDBY, copy.application, copy.name)
         if len(names) == len(copy.generations):  # it may be damaged, so the next copy must not build on it
             await self.call(copy.machine, DropSnapshots(copy.application))
             await self.store([StoredSnapshot(copy.application, copy.machine)])
@@ -224,7 +259,10 @@ class Worker:
         if ends := find_direct_peers(self.leader.records, own.machine, target):
             send, receive = replace(send, direct=ends[1]), replace(receive, direct=ends[0])
         more = [replace(then, snapshot=snapshot)] if then else []
-        await run_together(self.request(own.machine, send), self.request(target, receive, *more))
+        sent, _received = await run_together(self.request(own.machine, send), self.request(target, receive, *more))
+        content = replace(content, files=sent.get(SendSnapshot))
+        # both machines have the last snapshot until the records name the new one
+        await self._keep_emptied(own, content.files)
         before = self.snapshot(target, name)
         obstacle = before.obstacle if before.is_copy and before.release == content.release else UNCHECKED
         new = [content, replace(content, machine=target, obstacle=obstacle, warning=before.warning)]

@@ -63,6 +63,7 @@ from ..data.work import Worker, WorkError, read_current
 from ..leader.loop import LeaderLoop
 from . import clones, history, takeover, transition
 from .judgement import Evidence, judge
+from .migration_copy import keep_copy
 from .observe import (
     ends_running_job,
     list_failed,
@@ -448,6 +449,8 @@ class Phase:
         started = {action.name for action in changed}.intersection(release.migrations)
         if started and self._status.state == DEPLOYING:
             services = {unit.service for unit in release.units if unit.name in started}
+            if not self._status.migrations:
+                await self._update(way_back=await keep_copy(self._worker, self._application, self._status))
             await self._update(migrations=tuple(sorted(services.union(self._status.migrations))))
         exits = await self._inherit_exits(release, changed)
         for start in range(0, len(changed), WRITE_UNITS):
