@@ -10,7 +10,6 @@ from collections.abc import Sequence
 
 from ..client.session import Session
 from ..messages.errors import CtlError, UsageError
-from ..runtime.docker_api import is_podman
 from . import pool
 from .programs import output, run
 from .storage import Storage
@@ -31,7 +30,7 @@ def pool_new_volumes(_session: Session, arguments: list[str]) -> int:
     application, image, user, *volumes = arguments
     if not pool.can_take(0):
         raise CtlError(f"{pool.POOL} cannot be mounted, or has no room")
-    if is_podman() and (mounts := [one for one in volumes if ":" in one]):
+    if (mounts := [one for one in volumes if ":" in one]) and "podman" in output("docker", "--version"):
         _mount_once(image, user, mounts)
     try:
         for storage in map(Storage, sorted({one.partition(":")[0] for one in volumes})):
