@@ -11,12 +11,14 @@ import pytest
 from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
-from test_operations import BACKUP, DB, await_first_backup, holding, read_record
+from test_operations import BACKUP, DB, await_first_backup, holding, list_rows, read_record
 
 from flotilla import etcd as e
+from flotilla.common import codec
 from flotilla.fleetd.host.systemd import ActiveState
 from flotilla.fleetd.protection.requests import Requests
 from flotilla.messages.protection import Backup, OperationRequest, SavedVolume
+from flotilla.messages.verdict import Finding, Verdict
 
 WEB, SITE, READER, JOB = "shop-web@1.service", "shop-site@1.service", "shop-reader@1.service", "shop-job.service"
 FREEZE, SAVE = ("a", "freeze-volumes", False), ("a", "save-volumes", False)
@@ -142,3 +144,23 @@ def test_empty_volumes_do_not_become_the_newest_backup_of_a_cluster_that_was_los
     await_first_backup(shop)
     assert (count_backups_soon(shop), shop.list_data_notices()) == (1, [])
     assert [one["verdict"] for one in json.loads(shop.ok("backup", "ls", "--format=json"))] == [None]
+
+
+def test_a_backup_that_is_not_proved_is_shown_as_no_success(saved: Shop) -> None:
+    proved = saved.cluster.verdict
+    saved.cluster.verdict = Verdict(Finding.UNKNOWN, "db changed: give its service a dump")
+    assert "is not proved, as db changed" in saved.refused("backup")
+    row = list_rows(saved)["shop_data"]
+    assert (row["last_backup"], "give its service a dump" in row["error"]) == ("", True)
+    assert saved.list_data_notices() == ["shop: the backup is not proved, as db changed: give its service a dump"]
+    assert "unknown" in saved.ok("backup", "ls").splitlines()[-1]
+    assert "warning: db changed." in saved.ok("restore", "--dry-run")
+    saved.cluster.verdict = proved
+    saved.ok("backup")
+    assert (bool(list_rows(saved)["shop_data"]["last_backup"]), saved.list_data_notices()) == (True, [])
+
+
+def test_a_backup_of_protocol_2_has_no_verdict_and_no_doubt() -> None:
+    volume = '{"name": "shop_data", "machine": "m", "id": "1", "size": 4096, "snapshot": "0123abcd"}'
+    backup = codec.decode(Backup, json.loads(f'{{"time": 1.5, "method": "stop", "volumes": [{volume}], "number": 1}}'))
+    assert (backup.verdict, backup.volumes[0].doubt, backup.describe()["method"]) == (None, "", "stop")

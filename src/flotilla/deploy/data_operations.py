@@ -112,6 +112,8 @@ def run_operation(
     try:
         if operation.error:
             raise CtlError(operation.error)
+        if operation.verdict and not operation.verdict.is_proved:
+            raise CtlError(f"The {operation.kind} is not proved, as {operation.verdict.evidence}")
         if operation.application and operation.kind == RESTORE:  # no standby copy is of the new data
             await_standby(cluster, operation.application, tell, deadline.left)
         elif operation.application and operation.kind == BACKUP:  # it may have restarted services

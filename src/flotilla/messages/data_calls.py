@@ -151,8 +151,7 @@ class SaveVolumes(_UsesRepository, Call[Backup]):
     """Save this machine's part of a backup, and return that part.
 
     :ivar token: of the operation
-    :ivar at_rest: names of the volumes to which no container may write meanwhile
-    :ivar since: when a first pass began while the services ran, by this machine's clock; 0 without one
+    :ivar method: unless it is LIVE, ``FreezeVolumes`` has gone before
     """
 
     name = "save-volumes"
@@ -163,8 +162,6 @@ class SaveVolumes(_UsesRepository, Call[Backup]):
     method: str
     volumes: tuple[Volume, ...]
     dumps: tuple[Dump, ...] = ()
-    at_rest: tuple[str, ...] = ()
-    since: float = 0.0
 
 
 @dataclass(frozen=True)

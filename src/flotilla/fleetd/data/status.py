@@ -36,7 +36,7 @@ from .users import Users
 def _judge_backup(volume: Volume, record: Protection, verified: Mapping[str, Verification]) -> tuple[float, str]:
     """Return the time of the backup that would be left of a volume without its machine, or 0; and what is wrong."""
     failure = record.get_error(BACKUP) and f"its last backup has failed: {record.get_error(BACKUP)}"
-    if record.backup is None or not record.backup.has(volume):
+    if record.backup is None or (saved := record.backup.find(volume)) is None:
         return 0, failure
     if record.has_new_target:
         return 0, failure or f"{record.target} has got no backup yet: run 'flotilla -p {record.application} backup'"
@@ -44,6 +44,8 @@ def _judge_backup(volume: Volume, record: Protection, verified: Mapping[str, Ver
         return 0, failure or record.unreadable
     if record.get_error(CHECK):
         return 0, record.get_error(CHECK)
+    if saved.doubt:
+        return 0, failure or f"its last backup is not proved, as {saved.doubt}"
     if record.backup.local_to == volume.machine:
         return 0, failure or "its backups are on its own machine: give backup a target elsewhere"
     return record.rewound.get(volume.id, record.backup.time), failure or record.warning

@@ -363,6 +363,10 @@ def of_backups(records: ClusterRecords, now: float) -> Iterator[Notice]:
             newest = f"the newest is of {time_text(record.backup.time)}" if record.backup else "it has none"
             text = f"the backup of {name} was due at {time_text(record.backup_due)}, and {newest}"
             yield Notice("release", f"{name} backup overdue", f"{text}: run 'flotilla -p {name} backup'", public=True)
+        if record.backup_due and record.backup and (verdict := record.backup.verdict) and not verdict.is_proved:
+            yield Notice(
+                "release", f"{name} backup verdict", f"{name}: the backup is not proved, as {verdict.evidence}"
+            )
         if record.warning and record.backup_due:
             yield Notice("release", f"{name} backups", f"{name}: {record.warning}", is_advice=True)
 

@@ -347,6 +347,9 @@ class _Planner:
         if (last := record.verified.get(plan.origin)) and last.error:
             why = last.error.partition("\n")[0]
             yield f"warning: the last verification of its {plan.origin}, at {time_text(last.time)}, has failed: {why}"
+        yield from sorted(
+            {f"warning: {one.source.doubt.rpartition(': ')[0]}." for one in plan.volumes if one.source.doubt}
+        )
         replaced = [old for one in plan.volumes if (old := self._current.get((one.replaces, one.volume.name)))]
         lost = {one.name for one in replaced if is_lost(one, self._records)}
         if plan.origin == BACKUP and lost and (sound := sorted({one.name for one in replaced} - lost)):
