@@ -220,6 +220,10 @@ bench-healing: venv base ## idle processor time beside 051072ef, Swarm with a si
 bench-volumes: venv base ## PostgreSQL with 1 GB under writes: what a standby costs, moves, clones and failovers
 	$(BIN)/pytest -s tests/bench/bench_volumes.py
 
+.PHONY: bench-backups
+bench-backups: venv base ## the slowest request to PostgreSQL with uploads while it is backed up
+	$(BIN)/pytest -s tests/bench/bench_backups.py
+
 # Both take packages from Debian's testing suite, which moves.
 .PHONY: test-ubuntu test-engine-update
 test-ubuntu: venv apt-lists base ## the main road on hosts like a current Ubuntu: docker 28 with containerd's store, ufw, systemd-resolved

@@ -27,14 +27,15 @@ def list_backups(shop: Shop) -> list[dict[str, str]]:
 def test_all_data_return_to_one_time_and_what_they_replace_can_be_had_back(shop: Shop, server: Server) -> None:
     keys = {"backup": server.settings, "db": {"dump": "postgres"}}
     shop.describe(list_services(), **keys)
-    assert "will stop for each backup" not in shop.up()
+    shop.up()
+    shop.await_first_backup()
     fill(shop, SIZE)
     shop.sh("web", "echo good >/uploads/file")
     begin_writing(shop)
     saved, started = count_rows(shop), query(shop, "SELECT pg_postmaster_start_time()")
     shop.flotilla("backup")
     assert query(shop, "SELECT pg_postmaster_start_time()") == started
-    (backup,) = list_backups(shop)
+    _first, backup = list_backups(shop)
     assert (backup["method"], backup["volumes"]) == ("live", ["shop_data", "shop_more"])
     assert [one["last_backup"] for one in shop.records().values()] == [backup["time"]] * 2
 
@@ -56,9 +57,11 @@ def test_role_and_modules(shop: Shop, lab: Lab, server: Server) -> None:
     playbook = Path(__file__).with_name("ledger.yml")
     lab.play(playbook, backup=server.settings)
     assert unchanged(lab.play(playbook, backup=server.settings))
+    shop.await_first_backup("ledger")
     query(shop, "CREATE TABLE entries AS SELECT 1")
+    shop.flotilla("backup")
     assert shop.count_changes("backup", application="shop", verify=True) == [1, 1, 0]
     assert shop.records()["ledger"]["backup_verified"]
     query(shop, "DELETE FROM entries")
-    assert shop.count_changes("restore", application="shop", time=list_backups(shop)[0]["time"]) == [1, 1, 0]
+    assert shop.count_changes("restore", application="shop", time=list_backups(shop)[-1]["time"]) == [1, 1, 0]
     assert count_rows(shop) == 1

@@ -102,6 +102,7 @@ def test_a_dump_and_the_files_beside_it_outlast_a_record_that_cannot_be_read(
 ) -> None:
     shop.describe(NOTES, backup=server.settings, db={"dump": {"/data": "echo whole >/tmp/db && tar -C /tmp -c db"}})
     shop.up()
+    shop.await_first_backup()
     shop.sh("db", "cd /data; mkdir attachments; echo scan >attachments/file; echo torn | tee db db-wal")
     shop.flotilla("backup")
     record = max((server.folder / "shop/snapshots").iterdir(), key=lambda one: one.stat().st_mtime_ns)
@@ -113,8 +114,8 @@ def test_a_dump_and_the_files_beside_it_outlast_a_record_that_cannot_be_read(
     assert "no old backup is removed" in shop.flotilla("backup")
     assert record.name[:8] in shop.flotilla("backup", "ls")
     record.write_bytes(content)
-    first, _second = json.loads(shop.flotilla("backup", "ls", "--format=json"))
-    shop.flotilla("restore", "--yes", f"--time={first['time']}")
+    _empty, saved, _last = json.loads(shop.flotilla("backup", "ls", "--format=json"))
+    shop.flotilla("restore", "--yes", f"--time={saved['time']}")
     assert shop.sh("db", "cd /data; cat db attachments/file; ls").split() == ["whole", "scan", "attachments", "db"]
 
 
@@ -136,7 +137,8 @@ def test_all_kinds_of_data_come_back_with_docker_and_podman(shop: Shop, lab: Lab
         "x-flotilla": {"backup": server.settings, **ours},
     }
     shop.write({"compose.yaml": json.dumps(file)})
-    assert "will stop for each backup" in shop.up()
+    assert "can have no snapshot" in shop.up()
+    shop.await_first_backup("shop_docker")
 
     def write(row: str) -> None:
         for name in hosts:

@@ -72,7 +72,7 @@ def test_data_return_on_another_machine_and_a_service_that_has_exited_never_runs
     folder, db = "/srv/shop/db", {**IDLE, "volumes": ["/srv/shop/db:/data"]}
     seed = {**db, "restart": "no", "depends_on": ["db"], "command": "sh -c 'sleep 3; echo seed >>/data/file'"}
     guest = {**seed, "network_mode": "service:db", "command": "sh -c 'sleep 3; echo guest >>/data/guest'"}
-    shop.describe({"db": db, "seed": seed, "guest": guest}, backup=server.settings)
+    shop.describe(services := {"db": db, "seed": seed, "guest": guest})
     shop.up()
 
     def read() -> list[str]:
@@ -84,6 +84,9 @@ def test_data_return_on_another_machine_and_a_service_that_has_exited_never_runs
     shop.flotilla("volume", "move", folder, second)
     said = words(lab.play("drain.yml", drain_hosts=second, more=["--check"]))
     assert said.index(f"{second} has these volumes without a backup: {folder}") < said.index("Move the machine's units")
+    shop.describe(services, backup=server.settings)
+    shop.up()
+    shop.await_first_backup(folder)
     shop.sh("db", "echo saved >>/data/file")
     shop.flotilla("backup")
     assert read() == ["guest", "seed", "saved"]

@@ -114,6 +114,10 @@ class Shop(Project):
         """Return the host of the standby, once a failover to it would work."""
         return wait("a standby", seconds, lambda: self.records()[f"{self.name}_data"]["standby"], pause=0.5)
 
+    def await_first_backup(self, volume: str = "shop_data") -> None:
+        """Return when the backup that follows a release has a volume, and the services that it has paused run."""
+        wait("the first backup", 180, lambda: self.records()[volume]["last_backup"], pause=0.5)
+
     def follow(self, message: str, verb: str, *more: str, fails: bool = False) -> str:
         """Run the command with this verb that a message advises, with the folder ./saved where it says FOLDER."""
         hints = re.findall(rf"'flotilla ((?:-p \S+ )?{verb}\b[^']*)'", message)

@@ -215,8 +215,8 @@ def test_modules_fill_move_and_restore_a_volume_whose_backups_go_on(shop: Shop, 
     assert shop.count_changes("volume", name="shop_data", machine=first, copy_of="/opt/shop/old") == [1, 1, 0]
     shop.describe({"db": {**IDLE, "volumes": ["data:/d"]}}, backup=server.settings)
     shop.up()
+    shop.await_first_backup()
     assert (shop.host(), shop.sh("db", "cat /d/file")) == (first, "brought")
-    shop.flotilla("backup")
     assert shop.count_changes("volume", name="shop_data", machine=target) == [1, 1, 0]
     tasks = [
         {"flotilla.cluster.volume_info": {"application": "shop"}, "register": "shop"},
@@ -230,6 +230,8 @@ def test_modules_fill_move_and_restore_a_volume_whose_backups_go_on(shop: Shop, 
     lab.play(shop.folder / "play.yml")
 
     shop.flotilla("stop")
+    link = lab.on(target, "docker volume inspect --format '{{.Mountpoint}}' shop_data").strip()
+    lab.on(target, f"test -L {link} && rm -r $(readlink {link}) {link} && mkdir {link}")  # the move has kept it pooled
     lab.on(target, "docker rm shop-db-1; docker volume rm shop_data")
     said = shop.flotilla("start", fails=True)
     assert "is gone" in shop.flotilla("backup", fails=True), "no empty backup becomes the newest"
