@@ -61,9 +61,9 @@ class BackupSettings:
         default="14d",
     )
     stop: bool | None = key(
-        "Whether the services stop for a backup, so that it is from one moment. That is the default unless there is a"
-        " C(standby), whose snapshots do the same, or a C(dump). With V(false) files are read while they change, which"
-        " ruins the backup of a database.",
+        "Whether all services stop for the moment of a backup. By default it reads a snapshot, and pauses only the"
+        " services whose data can have none, unless there is a C(dump). With V(false) none pauses: such files are read"
+        " while they change, which ruins the backup of a database.",
         default=None,
     )
 
