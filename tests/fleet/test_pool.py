@@ -168,6 +168,16 @@ def test_new_volumes_and_the_copies_that_replace_them_share_one_subvolume() -> N
     assert (texts, data.incoming().path) == (["restored", "bad"], None)
 
 
+@pytest.mark.parametrize("label", ["before-7-0a1b", "full-20270108T153000", "refilled-20270108T153000"])
+def test_a_new_volume_does_not_join_a_kept_snapshot(label: str) -> None:
+    (data,) = create_in_pool("shop_data")
+    for name in (f"shop_data.{label}", f"shop_removed.{label}"):
+        (folder := pool.folder_of("shop") / "live-kept" / name).mkdir(parents=True)
+        (kept := Storage(name)).create()
+        kept.link(folder)
+    assert create_in_pool("shop_uploads")[0].subvolume == data.subvolume
+
+
 def test_a_kernel_without_btrfs_is_left_without_a_pool(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pool, "_is_there", lambda: False)
     monkeypatch.setattr(pool, "_image", lambda: tmp_path / "pool.img")

@@ -152,6 +152,9 @@ def test_a_drain_fails_if_no_machine_is_left_for_the_standby(shop: Shop, second:
 def test_a_restore_ends_when_the_standby_is_back(shop: Shop, second: str) -> None:
     shop.ok("restore", "--from", "standby", "--yes")
     assert status(shop).standby.verdict.is_proved
+    shop.ok("stop")
+    shop.ok("restore", "--from", "standby", "--yes")
+    assert status(shop).standby.verdict.is_proved
     shop.cluster.failures |= {(letter, "receive-snapshot", False): "has no room" for letter in "abc"}
     said = shop.refused("restore", "--from", "standby", "--yes")
     assert ("now with the data of" in said, "its standby copy fails" in said) == (True, True)

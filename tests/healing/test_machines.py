@@ -86,9 +86,11 @@ def test_replicas_leave_an_engine_that_hangs_and_none_arrives(shop: Application,
         assert sick not in {other.host("more", number) for number in (1, 2, 3)}
 
 
-@pytest.mark.parametrize(("kind", "state"), [("full", "disk"), ("cut off", "network")])
-def test_all_leaves_a_full_disk_or_broken_tunnels(shop: Application, lab: Lab, kind: str, state: str) -> None:
-    with leaving(shop, kind, state, "10s") as sick:
+@pytest.mark.parametrize(("kind", "state", "interval"), [("full", "disk", "10s"), ("cut off", "network", "1h")])
+def test_all_leaves_a_full_disk_or_broken_tunnels(
+    shop: Application, lab: Lab, kind: str, state: str, interval: str
+) -> None:
+    with leaving(shop, kind, state, interval) as sick:
         assert f"leaves machine {sick}, which " in lab.fleetctl("explain shop-web@1")
 
 

@@ -101,6 +101,25 @@ def test_data_enter_the_pool_move_by_snapshots_and_leave_a_standby_behind(shop: 
     assert shop.in_volume(docker, DESCRIBED, shop.await_aside(3)[0]) == before
 
 
+def test_data_come_back_from_before_a_migration_and_from_before_they_were_deleted(shop: Shop) -> None:
+    def release(script: str, fails: bool = False) -> str:
+        db = {**IDLE, "volumes": ["data:/data", "more:/more"]}
+        web = {**IDLE, "depends_on": {"migrate": {"condition": "service_completed_successfully"}}}
+        migrate = {**db, "command": ["sh", "-c", script]}
+        shop.describe({"db": db, "migrate": migrate, "web": web}, db={"standby": "10s"})
+        return shop.up(fails=fails)
+
+    release("true")
+    shop.sh("db", "echo old >/data/rows")
+    shop.follow(release("echo migrated >/data/rows; exit 1", fails=True), "restore", "--yes")
+    assert (shop.sh("db", "cat /data/rows"), bool(shop.records()["shop_data"]["standby"])) == ("old", True)
+
+    shop.sh("db", "rm /data/rows; echo later >/more/rows")
+    notice = wait("a notice", 60, lambda: "lost all" in (said := shop.flotilla("status", fails=None)) and said, pause=2)
+    shop.follow(notice, "restore", "--yes")
+    assert shop.sh("db", "cat /data/rows /more/rows").split() == ["old", "later"]
+
+
 def test_a_shutdown_by_hand_or_a_drain_for_a_reboot_loses_no_row(shop: Shop, lab: Lab) -> None:
     deploy(shop, "1h", lab.hosts[1:])
     for _engine in ("docker", "podman"):  # in either order

@@ -28,6 +28,8 @@ _SLOW_COPY = 50e6
 STANDBY, BACKUP = "standby", "backup"
 #: The beginning of a token in ``Volume.leftovers`` for data that are kept, under their name and that token.
 ASIDE = "aside-"
+#: The beginnings of the labels of kept snapshots: from before a migration, and of a volume that was emptied, or again.
+BEFORE, FULL, FULL_AGAIN = "before-", "full-", "refilled-"
 #: The beginning of a token there for the source of a move, which keeps its old copy for so many seconds.
 OLD, OLD_COPY_SECONDS = "old-", 86400
 #: Where a machine has the volumes with snapshots, and the unit that mounts a file there if no disk is.
@@ -411,8 +413,9 @@ def advise_on_loss(name: str, application: str = "") -> str:
 
 
 def is_old_copy(name: str) -> bool:
-    """Whether :func:`old_copy_name` has made a name."""
-    return bool(re.match(rf"{OLD}[0-9a-f]{{8}}\.", name))
+    """Whether a name is that of a copy which goes by itself: of :func:`old_copy_name`, or with a kept one's label."""
+    kept = rf"\.({BEFORE}\d+-\w+|({FULL}|{FULL_AGAIN})\d+T\d+)$"
+    return bool(re.search(rf"^{OLD}[0-9a-f]{{8}}\.|{kept}", name))
 
 
 def is_folder(name: str) -> bool:

@@ -17,15 +17,13 @@ from typing import NamedTuple
 
 from ...messages.releases import Application, ReleaseStatus
 from ...messages.verdict import time_text
-from ...messages.volumes import StoredSnapshot, Volume
+from ...messages.volumes import BEFORE, FULL, FULL_AGAIN, StoredSnapshot, Volume
 from ..leader.notices import Notice
 from ..leader.records import ClusterRecords
 
 KEPT_SECONDS = 3 * 86400
 #: A volume counts as emptied when less than one in so many of its files is left: a program may have made some anew.
 SHRINKING = 10
-#: The beginnings of labels. A volume that is emptied again while it has a copy, as a spool is, gets no second notice.
-_BEFORE, _FULL, _FULL_AGAIN = "before-", "full-", "refilled-"
 
 
 class Keeping(NamedTuple):
@@ -56,27 +54,27 @@ def plan_for_emptied(
     """Return what to keep of the last snapshot, on its machine, when the next one has so many files.
 
     The first copy of a volume is never superseded, unless the volume was restored from it: a later one may have only
-    what a program has written into the emptied volume.
+    what a program has written into the emptied volume. Only the first is a notice, as a spool is emptied all day.
     """
     new, superseded = [], []
     moment = time.strftime("%Y%m%dT%H%M%S", time.gmtime(last.time))
     for volume in (one for one in volumes if one.name in files and not last.lacks([one])):
         if SHRINKING * files[volume.name] < last.files.get(volume.name, 0):
             kept = [
-                one for one in _list_kept(records, last.application, _FULL, _FULL_AGAIN) if one.copy_of == volume.name
+                one for one in _list_kept(records, last.application, FULL, FULL_AGAIN) if one.copy_of == volume.name
             ]
             if any(one.label.endswith(moment) for one in kept):  # an earlier try has got this far
                 continue
             is_first = not kept or any(one.name == volume.restored for one in kept)
-            label = f"{_FULL if is_first else _FULL_AGAIN}{moment}"
+            label = f"{FULL if is_first else FULL_AGAIN}{moment}"
             new.append(_describe_copy(volume, last.machine, last.application, label, now))
-            superseded += [one for one in kept if is_first or one.label.startswith(_FULL_AGAIN)]
+            superseded += [one for one in kept if is_first or one.label.startswith(FULL_AGAIN)]
     return _supersede(superseded, new)
 
 
 def _name_label(release: ReleaseStatus) -> str:
     """The numbers of releases begin anew after ``flotilla down``."""
-    return f"{_BEFORE}{release.number}-{release.token[:4]}"
+    return f"{BEFORE}{release.number}-{release.token[:4]}"
 
 
 def plan_for_migration(
@@ -86,7 +84,7 @@ def plan_for_migration(
 
     Of releases that have failed in a row the first one's copy stays: the later ones have begun on migrated data.
     """
-    kept = _list_kept(records, history.name, _BEFORE)
+    kept = _list_kept(records, history.name, BEFORE)
     earlier = (one for one in reversed(history.releases) if one.number < release.number)
     labels = map(_name_label, takewhile(lambda one: one.has_failed, earlier))
     spared = [label for label in labels if any(one.label == label for one in kept)][-1:]
@@ -98,7 +96,7 @@ def list_emptied_notices(records: ClusterRecords) -> Iterator[Notice]:
     """Yield a notice for each volume that was emptied, until it is restored from its copy, or that copy goes."""
     restored = {one.restored for one in records.volumes.values()}
     for copy in records.volumes.values():
-        if copy.kept_until and copy.label.startswith(_FULL) and copy.name not in restored:
+        if copy.kept_until and copy.label.startswith(FULL) and copy.name not in restored:
             text = (
                 f"{copy.application}: {copy.copy_of} has lost all or most of its files. Its last full copy is kept"
                 f" until {time_text(copy.kept_until)}: bring it back with 'flotilla -p {copy.application} restore"
