@@ -55,7 +55,7 @@ def second(shop: Shop) -> str:
     """Deploys the database on a, and gives the letter of its standby."""
     shop.cluster.volumes["a"] = {"shop_data"}
     write(shop)
-    assert "whenever the machine is cut off" in shop.ok("up", "--monitor=0")
+    assert "will restart once" in shop.ok("up", "--monitor=0")
     assert ("a", "enter-pool", True) in shop.cluster.tasks
     assert runs_on(shop) == "a"
     return status(shop).standby.host[-1]

@@ -228,7 +228,7 @@ def await_network(cluster: Cluster, application: str) -> None:
 def await_standby(cluster: Cluster, application: str, note: Callable[[str], None], seconds: float = math.inf) -> None:
     """Return when an application has the standby that it asks for, if any, and is up. Raises CtlError."""
     result = await_standbys(
-        lambda: find_standbys(codec.encode(tuple(cluster.volume_statuses())), application), note, seconds
+        lambda: find_standbys([*map(codec.encode, cluster.volume_statuses())], application), note, seconds
     )
     if result.failure:
         raise CtlError(result.failure)

@@ -302,8 +302,8 @@ class Daemon:
             command,
             config.heartbeat_url,
             outage,
-            list_data_notices,
-            expiring,
+            list_expiring=expiring,
+            judge_data=list_data_notices,
         )
         self.job_runs = JobRuns(self.agent)
         self.services = ServiceRegistry(
