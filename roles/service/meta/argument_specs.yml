@@ -243,8 +243,7 @@ argument_specs:
         description: >-
           Interval, such as V(1m) or V(30s), at which all volumes of the application are copied to another machine. When
           their machine dies, their services start there, and lose what was written since. They are stopped while their
-          machine is cut off, and so B(also while etcd has no quorum). The volumes are then on btrfs, where a database
-          commits more slowly.
+          machine is cut off. The volumes are then on btrfs, where a database commits more slowly.
         type: str
       before_move:
         description: >-
