@@ -15,8 +15,8 @@ from ...src.flotilla.client.applications import Cluster
 from ...src.flotilla.deploy.data_operations import Deadline, make_request, run_operation
 from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.messages.protection import VERIFY
-from ...src.flotilla.messages.verdict import format_iso_time
-from ...src.flotilla.messages.volumes import BACKUP, Verification
+from ...src.flotilla.messages.verdict import Verdict, format_iso_time
+from ...src.flotilla.messages.volumes import BACKUP
 
 
 class ActionModule(ClusterAction):
@@ -37,11 +37,20 @@ class ActionModule(ClusterAction):
         newest = record.backup.time if record.backup and record.backup.time in {one.time for one in before} else 0
         is_doubted = record.backup and any(one.doubt for one in record.backup.volumes)
         kinds = [BACKUP] if not newest or is_doubted or newest < time.time() - asked["max_age"] else []
-        verified = record.verified.get(BACKUP, Verification())
-        kinds += [VERIFY[BACKUP]] if asked["verify"] and (kinds or verified.error or verified.time < newest) else []
-        for kind in () if is_dry else kinds:
-            run_operation(cluster, make_request(name, kind), deadline)
+        last = record.ended.get(VERIFY[BACKUP])
+        verdict = last.verdict if last and last.verdict and not kinds and last.verdict.time >= newest else Verdict()
+        kinds += [VERIFY[BACKUP]] if asked["verify"] and (verdict.has_failed or not verdict.time) else []
+        ended = {kind: run_operation(cluster, make_request(name, kind), deadline) for kind in kinds if not is_dry}
+        if verification := ended.get(VERIFY[BACKUP]):
+            verdict = verification.verdict or Verdict()
+        is_unchecked = asked["verify"] and verdict.time and not (verdict.is_proved or verdict.has_failed)
         after = cluster.list_backups(name).backups if BACKUP in kinds and not is_dry else before
         made = (time.time() if is_dry else after[-1].time) if BACKUP in kinds else newest
         diff = {"before": {"newest": format_iso_time(newest)}, "after": {"newest": format_iso_time(made)}}
-        return {"changed": bool(kinds), "backups": [one.describe() for one in after], "diff": diff}
+        return {
+            "changed": bool(kinds),
+            "backups": [one.describe() for one in after],
+            "verification": verdict.describe(),
+            "warnings": [f"the backup of {name} starts, data not checked: {verdict.evidence}"] if is_unchecked else [],
+            "diff": diff,
+        }

@@ -72,5 +72,6 @@ class ActionModule(ClusterAction):
             "changed": True,
             "volumes": sorted({one.volume.name for one in plan.volumes}),
             "time": format_iso_time(plan.time),
+            "warnings": list(plan.warnings),
             "diff": {"prepared": "\n".join(plan.lines)},
         }

@@ -24,7 +24,9 @@ options:
     type: float
     default: 600
   verify:
-    description: Whether to prove the newest backup by starting a clone of it, unless that has been done.
+    description:
+      - Whether to start a clone of the newest backup, unless that has been done. The task fails if the clone does.
+      - Only the application's C(verify.check) proves the data. Without one the task warns.
     type: bool
     default: false
   timeout:
@@ -50,6 +52,13 @@ EXAMPLES = r"""
 """
 
 RETURN = r"""
+verification:
+  description:
+    - The verdict of the last verification, if that was made after the newest backup.
+    - C(finding) is V(proved), V(failed) or V(unknown). C(evidence) says what was observed, and C(time) when.
+  returned: success
+  type: dict
+  sample: {finding: proved, evidence: "its checks have passed", time: "2026-12-20T04:00:41+00:00"}
 backups:
   description: Those that the repository has, the oldest first.
   returned: success

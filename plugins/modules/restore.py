@@ -14,6 +14,7 @@ description:
     them again in order. Data whose machine is away come to another one.
   - With O(time), or with a volume as O(source), it restores that copy once. Otherwise it acts only if the application
     has lost data, or their machine is away.
+  - It warns of each password that has changed since the copy was made, also in check mode.
   - Run it on one machine of the cluster, with C(run_once).
 options:
   application:

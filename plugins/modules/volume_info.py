@@ -116,13 +116,22 @@ volumes:
       type: str
       sample: "2026-12-20T10:41:07+00:00"
     standby_verified:
-      description: When a clone of its standby copy was last started, in ISO 8601; empty if never, or if that failed.
+      description:
+        - When a clone of its standby copy has last passed the application's checks, in ISO 8601.
+        - It is empty unless that verdict is V(proved).
       type: str
       sample: "2026-12-20T04:00:41+00:00"
     backup_verified:
       description: The same for its backup.
       type: str
       sample: ""
+    verifications:
+      description:
+        - The verdicts on V(standby) and V(backup), for those that the cluster has tried to start as a clone.
+        - C(finding) is V(proved), V(failed) or V(unknown). C(evidence) says what was observed, and C(time) when. One
+          that is unknown and has a time has started, with no check of its data.
+      type: dict
+      sample: {backup: {finding: proved, evidence: "its checks have passed", time: "2026-12-20T04:00:41+00:00"}}
     loss:
       description: What a failover of the last day has lost, or empty.
       type: str

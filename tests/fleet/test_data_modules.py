@@ -97,6 +97,8 @@ def test_a_backup_is_made_verified_and_restored_once(deployed: Shop) -> None:
     )
     assert list_changes(results, "backup") == list_changes(results, "restore") == [True, True, False]
     assert [one["verdict"]["finding"] for one in results["fresh"]["backups"]] == ["proved"] * 2
+    assert results["backup"]["verification"] == results["backup_again"]["verification"]
+    assert results["backup"]["verification"]["finding"] == "unknown", "it has no check"
     assert (results["needless"]["changed"], results["restore"]["volumes"]) == (False, ["shop_data"])
     assert "leave out time, or source standby" in results["wrong"]["msg"]
     assert "no application blog" in results["absent"]["msg"]

@@ -99,7 +99,7 @@ def test_only_what_was_in_a_backup_is_shown_as_saved_and_a_restore_repeats_later
     assert [saved.starts(name) for name in (DB, MIGRATE, WEB)] == [2, 1, 2]
     write(saved, 2, ("data", "new"))
     saved.ok("up")
-    assert {name: bool(one["last_backup"]) for name, one in list_rows(saved).items()} == {
+    assert {name: bool(one["last_backup"]) for name, one in list_rows(saved).items() if not one["copy_of"]} == {
         "shop_data": True,
         "shop_new": False,
     }

@@ -326,7 +326,13 @@ class Histories(RuleBasedStateMachine):
         image, request = self.image(), OperationRequest("shop", RESTORE, "token", origin=origin)
         backup = Copy(RestorePlan(BACKUP, "shop"), [(one.name, one) for one, _rows in self.backup])
         with contextlib.suppress(RefusedError):
-            plan = plan_restore(image, request, backup if origin == BACKUP else find_copy(image, request), 0)
+            plan = plan_restore(
+                image,
+                request,
+                backup if origin == BACKUP else find_copy(image, request),
+                0,
+                Deployment(request.application),
+            )
             self.write(*list_commit(image, plan))
             event(f"a restore from a {origin}")
             for new in (one.volume for one in plan.volumes):

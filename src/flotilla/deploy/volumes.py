@@ -44,15 +44,16 @@ def choose(statuses: Sequence[VolumeStatus], name: str, machine: str, applicatio
 
 
 def list_lost(own: Sequence[VolumeStatus]) -> set[tuple[str, str]]:
-    """Return the keys of an application's lost volumes that services wait for; of all lost ones if it is down."""
+    """Return the keys of an application's lost volumes that services wait for; if it is down, of all but copies."""
     is_down = not any(one.units for one in own)
-    return {one.volume.key for one in own if one.is_awaited or (is_down and one.kind == RECORDED and one.is_lost)}
+    lost = (row for row in own if row.kind == RECORDED and row.is_lost)
+    return {row.volume.key for row in lost if row.is_awaited or (is_down and not row.volume.copy_of)}
 
 
 def describe(status: VolumeStatus) -> dict[str, Any]:
     """Return a volume as programs get it; the module ``volume_info`` documents the keys."""
     volume, standby = status.volume, status.standby or StandbyStatus()
-    verified = {kind: one.time for kind, one in status.verified.items() if not one.error}
+    verified = {kind: verdict.time for kind, verdict in status.verified.items() if verdict.is_proved}
     return {
         "name": volume.name,
         "kind": status.kind,
@@ -70,6 +71,7 @@ def describe(status: VolumeStatus) -> dict[str, Any]:
         "standby": standby.host if standby.verdict.is_proved else "",
         "last_standby_copy": format_iso_time(standby.time),
         "standby_verified": format_iso_time(verified.get(STANDBY, 0)),
+        "verifications": {kind: verdict.describe() for kind, verdict in status.verified.items()},
         "error": "; ".join(status.problems),
         "loss": volume.loss,
         "kept_until": format_iso_time(volume.kept_until),

@@ -109,6 +109,35 @@ class HashSnapshot(Call[Mapping[str, str]]):
 
 
 @dataclass(frozen=True)
+class FindOlderFiles(Call[tuple[str, ...]]):
+    """Return those of these volumes that have a file from before a time, which a copy of then must have too."""
+
+    name = "find-older-files"
+    seconds = SLOW_SECONDS
+    empty = ()
+    volumes: tuple[str, ...]
+    before: float
+
+
+@dataclass(frozen=True)
+class MemoryReport:
+    """The bytes that new programs could take on a machine, and those that containers use there, by their units."""
+
+    available: int = 0
+    used: Mapping[str, int] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class MeasureMemory(Call[MemoryReport]):
+    """Report the machine's free memory, and what the containers of these units use."""
+
+    name = "measure-memory"
+    seconds = LOOK_SECONDS
+    empty = MemoryReport()
+    units: tuple[str, ...]
+
+
+@dataclass(frozen=True)
 class _UsesRepository:
     settings: str
 

@@ -88,6 +88,7 @@ class ApplicationView:
     :ivar releases: the newest first
     :ivar backup: when its newest backup was made, like ``standby`` in seconds since the epoch; 0 if none is known
     :ivar standby_verdict: whether a failover would work now; None if it asks for no standby
+    :ivar verified: what verifications have shown, as in a ``VolumeStatus``
     :ivar has_data: whether it has volumes
     """
 
@@ -100,6 +101,7 @@ class ApplicationView:
     has_data: bool = False
     clone_of: str = ""
     standby_verdict: Verdict | None = None
+    verified: Mapping[str, Verdict] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from .verdict import Finding, Verdict, format_iso_time, time_text
-from .volumes import BACKUP, STANDBY, Verification, Volume, covers
+from .volumes import BACKUP, STANDBY, Volume, covers
 
 #: The kinds of operations beside BACKUP. CHECK reads a repository; MIGRATE repeats the migrations that data lack.
 RESTORE, CHECK, MIGRATE = "restore", "check", "migrate"
@@ -28,6 +28,8 @@ SNAPSHOT, STOP, LIVE = "snapshot", "stop", "live"
 VOLUME, UPLOAD = "volume", "upload"
 #: How far a restore has come: its data lie beside the volumes; the records are those of the new data.
 STAGED, COMMITTED = "staged", "committed"
+#: In a machine's error for a volume with ``needs_files``, after its name.
+ARRIVED_EMPTY = "is empty in that copy, although it had files when the copy was made"
 
 
 @dataclass(frozen=True)
@@ -150,6 +152,9 @@ class RestoredVolume:
     :ivar replaces: the id of the machine that has data of this name now, or ""
     :ivar is_global: whether it is of a global service, and so gets no record
     :ivar in_pool: whether it goes into the pool, for the snapshots of a standby
+    :ivar is_foreign: whether the data come from elsewhere, so that their owners mean nothing to its services
+    :ivar user: then the ``user`` of the services that write to it, if they agree on one
+    :ivar needs_files: for a verification, whether the volume is known to have had files when the copy was made
     """
 
     volume: Volume
@@ -157,6 +162,9 @@ class RestoredVolume:
     replaces: str = ""
     is_global: bool = False
     in_pool: bool = False
+    is_foreign: bool = False
+    user: str = ""
+    needs_files: bool = False
 
 
 @dataclass(frozen=True)
@@ -171,6 +179,8 @@ class RestorePlan:
     :ivar upload: for UPLOAD, the token under which the machine has the files
     :ivar left: names of lost volumes that the copy lacks, and for which services go on waiting
     :ivar lines: what it does and loses, a sentence each
+    :ivar pauses: the services that stop for it; None for all
+    :ivar warnings: what a person may have to do after it; ``lines`` has them too
     """
 
     origin: str = ""
@@ -182,6 +192,8 @@ class RestorePlan:
     upload: str = ""
     left: tuple[str, ...] = ()
     lines: tuple[str, ...] = ()
+    pauses: tuple[str, ...] | None = None
+    warnings: tuple[str, ...] = ()
 
     @property
     def machines(self) -> list[str]:
@@ -244,6 +256,7 @@ class Operation:
     :ivar stopped: the units that it has stopped, or is about to, and has to start again
     :ivar stage: "", STAGED or COMMITTED
     :ivar result: what it has done, a sentence each
+    :ivar unasked_since: for a verification that nobody has asked for, when the cluster first tried to make it; else 0
     :ivar is_first: whether it is a backup that a release has brought about, before its time
     :ivar has_paused: whether it is a backup that has stopped services
     :ivar verdict: of the backup that it has made
@@ -260,9 +273,27 @@ class Operation:
     ended: float = 0.0
     error: str = ""
     result: tuple[str, ...] = ()
+    unasked_since: float = 0.0
     is_first: bool = False
     has_paused: bool = False
     verdict: Verdict | None = None
+
+
+@dataclass(frozen=True)
+class Trial:
+    """What was observed when a copy was last started as a clone. ``fleetd/data/verifications.py`` judges it.
+
+    :ivar error: why it has failed
+    :ivar place: the id of the standby machine, or the address of the repository
+    :ivar ids: of the volumes that were in the copy
+    :ivar checked: the services whose checks have passed; release 5.0.0 has noted none
+    """
+
+    time: float = 0.0
+    error: str = ""
+    place: str = ""
+    ids: tuple[str, ...] = ()
+    checked: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -292,7 +323,7 @@ class Protection:
     restored: float = 0.0
     operation: Operation | None = None
     ended: Mapping[str, Operation] = field(default_factory=dict)
-    verified: Mapping[str, Verification] = field(default_factory=dict)
+    verified: Mapping[str, Trial] = field(default_factory=dict)
     warning: str = ""
     revision: int = 0
     target: str = ""

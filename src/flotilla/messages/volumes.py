@@ -302,20 +302,6 @@ class StandbyStatus:
 
 
 @dataclass(frozen=True)
-class Verification:
-    """When a copy was last started as a clone, in seconds since the epoch, and why that failed.
-
-    :ivar place: the id of the standby machine, or the address of the repository
-    :ivar ids: of the volumes that were in the copy
-    """
-
-    time: float = 0.0
-    error: str = ""
-    place: str = ""
-    ids: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True)
 class VolumeStatus:
     """Data on a machine, with what the rest of the cluster says of them.
 
@@ -328,7 +314,8 @@ class VolumeStatus:
     :ivar may_be_left: whether its units go on without its machine by themselves, with no data
     :ivar kind: RECORDED, GLOBAL, UNMANAGED or STANDBY
     :ivar backup_error: what is wrong with its backups
-    :ivar verified: by STANDBY and BACKUP
+    :ivar verified: by STANDBY and BACKUP, of those that the cluster has tried to start as a clone. One that is unknown
+        and has a time has started, with no check of its data
     :ivar at_risk: what would be lost with its machine, in a few words
     :ivar problems: what is wrong with it or its copies, a sentence each
     """
@@ -342,7 +329,7 @@ class VolumeStatus:
     may_be_left: bool = False
     kind: str = RECORDED
     backup_error: str = ""
-    verified: Mapping[str, Verification] = field(default_factory=dict)
+    verified: Mapping[str, Verdict] = field(default_factory=dict)
     at_risk: str = ""
     problems: tuple[str, ...] = ()
 

@@ -218,12 +218,14 @@ def _work_on_snapshots(context: Context, call: Call[Any]) -> object:
 
 
 def _look_at_data(context: Context, call: Call[Any]) -> object:
-    from . import inventory
+    from . import inventory, trials
 
     functions: _Functions = {
         data.ListData: inventory.list_data,
         data.CheckStandbys: inventory.check_standbys,
         data.HashSnapshot: inventory.hash_snapshot,
+        data.FindOlderFiles: trials.find_older_files,
+        data.MeasureMemory: trials.measure_memory,
     }
     return _attempt(context, call, functions[type(call)])
 
@@ -322,6 +324,7 @@ HANDLERS: Mapping[type[Call[Any]], Callable[[Context, Any], object]] = {
     **dict.fromkeys((volumes.EnterPool, volumes.SendSnapshot, volumes.ReceiveSnapshot), _work_on_snapshots),
     **dict.fromkeys((volumes.PromoteSnapshot, volumes.DropSnapshots), _work_on_snapshots),
     **dict.fromkeys((data.ListData, data.CheckStandbys, data.HashSnapshot), _look_at_data),
+    **dict.fromkeys((data.FindOlderFiles, data.MeasureMemory), _look_at_data),
     **dict.fromkeys((volumes.PrepareFreeze, volumes.FreezeVolumes), _freeze_volumes),
     **dict.fromkeys((data.ListBackups, data.SaveVolumes, data.CommitBackup, data.CheckRepository), _use_repository),
     **dict.fromkeys((data.StageVolumes, data.InstallVolumes, data.DiscardStaged), _fill_volumes),

@@ -18,10 +18,11 @@ from pathlib import Path
 
 from ..messages.data_calls import DiscardStaged, InstallVolumes, StageVolumes
 from ..messages.errors import CtlError
-from ..messages.protection import SNAPSHOT, UPLOAD, VOLUME, RestoredVolume, RestorePlan
+from ..messages.protection import ARRIVED_EMPTY, SNAPSHOT, UPLOAD, VOLUME, RestoredVolume, RestorePlan
 from ..messages.volumes import BACKUP, STANDBY, Marker
 from . import pool, volume_tasks
 from .backups import find_subvolume
+from .owners import adopt_owners, has_files
 from .programs import output
 from .restic import ProgramError, Repository
 from .storage import Storage, digest
@@ -126,12 +127,25 @@ def _stage_copies(plan: RestorePlan) -> None:
         volume_tasks.rsync(one.volume.name, source, f"{folders[one.volume.name]}/")
 
 
+def _inspect_staged(plan: RestorePlan) -> None:
+    """Give foreign files their owners, and fail for a volume that has arrived empty and should not have."""
+    for restored in (volume for volume in plan.volumes if volume.is_foreign or volume.needs_files):
+        storage = Storage(restored.volume.name)
+        staged = _locate_subvolume(plan) / storage.name if restored.in_pool else storage.incoming(plan.upload).folder
+        if restored.needs_files and not has_files(staged):
+            raise CtlError(f"{restored.source.name} {ARRIVED_EMPTY}")
+        if restored.is_foreign:
+            is_there = storage.path and not storage.has_lost_its_disk()
+            adopt_owners(staged, storage.find_files() if is_there else None, restored.user)
+
+
 def stage_volumes(files: Mapping[str, str], call: StageVolumes) -> None:
     """Put a plan's data beside their places. After a failure nothing of them is left.
 
     :param files: the texts of the cluster's files, by name
     """
-    if (plan := call.plan).origin == UPLOAD:  # "node volume-archive import" has done it
+    if (plan := call.plan).origin == UPLOAD:  # "node volume-archive import" has brought the files
+        _inspect_staged(plan)
         return
     if any(one.in_pool for one in plan.volumes):
         pool.mount(create=True)
@@ -146,6 +160,7 @@ def stage_volumes(files: Mapping[str, str], call: StageVolumes) -> None:
             _stage_backup(plan, Repository.from_settings(files[plan.settings]))
         else:
             _stage_copies(plan)
+        _inspect_staged(plan)
         on_failure.pop_all()
     if any(one.replaces for one in plan.volumes):
         os.sync()  # now, and not while the services are stopped

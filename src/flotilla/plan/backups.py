@@ -16,7 +16,7 @@ from ..messages.protection import LIVE, SNAPSHOT, STOP
 from ..messages.releases import CREATE, REMOVE, UPDATE, Change
 from ..messages.volumes import covers, is_bind, is_folder
 from ..spec.deployment import Deployment
-from ..spec.protection import CALENDAR, BackupSettings, VerifySettings
+from ..spec.protection import CALENDAR, NEVER, BackupSettings, VerifySettings
 from ..spec.service import Service
 from .data import data_mounts
 
@@ -97,7 +97,11 @@ def _find_verify_errors(verify: VerifySettings, deployment: Deployment) -> Itera
 def list_calendars(deployment: Deployment) -> dict[str, str]:
     """Return the calendar events of a deployment's backups and verifications, by their keys."""
     settings = {"backup.times": deployment.backup, "verify.times": deployment.verify}
-    return {key: one.times for key, one in settings.items() if one and one.times}
+    return {
+        key: one.times
+        for key, one in settings.items()
+        if one and one.times and (key, one.times) != ("verify.times", NEVER)
+    }
 
 
 def explain_calendar_error(key: str, text: str) -> str:

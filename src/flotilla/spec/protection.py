@@ -20,6 +20,8 @@ _ALLOW = (
     "What the clone may use although its source or others do: V(internet), V(devices), V(socket), V(host-network), a"
     " path of the machine, or the name of a volume, network or service."
 )
+#: The value of ``verify.times`` for no verifications but those that a person asks for.
+NEVER = "never"
 _UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 7 * 86400}
 
 
@@ -82,8 +84,8 @@ class VerifySettings:
     """How and when the standby copy and the newest backup are verified, by starting a clone of each."""
 
     times: str = key(
-        "A systemd calendar event, such as V(weekly); in UTC unless it names a zone. Without it only"
-        " C(flotilla verify) does so.",
+        "A systemd calendar event, such as V(Sun 04:00); in UTC unless it names a zone. Without it the first backup is"
+        " verified, and then one each week, when the cluster has room. With V(never) only C(flotilla verify) does so.",
         default="",
         guard=True,
     )

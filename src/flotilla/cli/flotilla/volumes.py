@@ -18,7 +18,7 @@ from ...deploy.data_operations import Deadline
 from ...deploy.volumes import choose, describe, follow_move
 from ...messages.errors import CtlError
 from ...messages.service_names import name_replicas
-from ...messages.verdict import time_text
+from ...messages.verdict import Verdict, time_text
 from ...messages.volumes import (
     BACKUP,
     GLOBAL,
@@ -79,11 +79,17 @@ def _describe_size(status: VolumeStatus) -> str:
     return "unknown" if status.kind == STANDBY and not status.volume.size else size_text(status.volume.size)
 
 
+def _describe_verdict(verdict: Verdict) -> str:
+    if verdict.is_proved:
+        return time_text(verdict.time)[:16]
+    return "starts, data not checked" if verdict.time and not verdict.has_failed else verdict.finding
+
+
 def _describe_verifications(status: VolumeStatus) -> str:
-    """Return when each copy of a volume was last verified."""
+    """Return when each copy of a volume was last proved, or else what is known of it."""
     having = {STANDBY: status.standby and status.standby.host, BACKUP: status.backup}
     results = {kind: "never" for kind in having if having[kind]}
-    results |= {kind: "failed" if one.error else time_text(one.time)[:16] for kind, one in status.verified.items()}
+    results |= {kind: _describe_verdict(verdict) for kind, verdict in status.verified.items()}
     return ", ".join(f"{kind} {results[kind]}" for kind in having if kind in results)
 
 
@@ -103,7 +109,8 @@ def ls_command(context: Context) -> int:
     print_records(context, [describe(one) for one in statuses], [headings, *rows])
     notes: dict[tuple[str, str], list[str]] = {}
     for one in () if context.as_json else statuses:
-        for text in filter(None, (*one.problems, one.volume.loss)):
+        untried = (f"its {kind} is not verified, as {v.evidence}" for kind, v in one.verified.items() if not v.time)
+        for text in filter(None, (*one.problems, *untried, one.volume.loss)):
             notes.setdefault((one.host, text), []).append(one.volume.name)
     for (host, text), concerned in notes.items():
         err(f"{', '.join(concerned)} on {host}: {text}")

@@ -261,7 +261,7 @@ def make_app(
         streams,
         Files(files),
         Applications(registry, files, guard),
-        Volumes(registry),
+        Volumes(registry, files),
         here or ThisMachine(),
         AccessHandlers(guard, registry, authority),
     )

@@ -73,7 +73,7 @@ def list_problems(
     found = {
         one.key: _describe_notice(records, one, not one.is_advice) for one in (*certain, *list_data_notices(records))
     }
-    for application in applications:
+    for application in (one for one in applications if not n.is_on_trial(records, one.name)):
         if application.releases and application.releases[0].state not in (DEPLOYING, ROLLING_BACK):
             found.update(_list_replica_problems(records, application.name, application.replicas))
     plain = [one for one in stored_units(records, {""}) if not one.application]

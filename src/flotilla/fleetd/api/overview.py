@@ -18,6 +18,7 @@ from ...messages.releases import Application, Release, StoredUnit
 from ...messages.service_names import choose_services, explain_missing, require_application, short_name
 from ...plan.addresses import list_addresses
 from ..data.standby_verdict import judge_standbys
+from ..data.verifications import judge_verifications
 from ..leader.notices import Notice
 from ..releases import observe, overview
 from ..streams.figures import gather_figures
@@ -65,7 +66,10 @@ class Overviews:
             )
             applications.append(overview.describe_application(records, history, units.get(history.name, ()), addresses))
         verdicts = judge_standbys(records)
-        applications = [replace(one, standby_verdict=verdicts.get(one.name)) for one in applications]
+        applications = [
+            replace(one, standby_verdict=verdicts.get(one.name), verified=judge_verifications(records, one.name))
+            for one in applications
+        ]
         problems = list_problems(records, applications, self._notices(), time.time()) if wanted is None else ()
         listed = tuple(overview.list_machines(records))
         return record_answer(

@@ -142,6 +142,7 @@ RESOURCES: dict[str, Filter | None] = {
         applications=_record(
             "name backup standby has_data clone_of",
             standby_verdict=_record("finding time", evidence=_hide),
+            verified=_each(_record("finding time", evidence=_hide)),
             releases=_record(
                 "number state created author commit summary is_current verdict needs_attention",
                 message=_hide,
@@ -171,7 +172,7 @@ RESOURCES: dict[str, Filter | None] = {
         volumes=_record(
             "host present units backup may_be_left kind at_risk",
             backup_error=_hide,
-            verified=_each(_record("time", error=_hide)),
+            verified=_each(_record("finding time", evidence=_hide)),
             volume=_VOLUME,
             standby=_record(
                 "host time is_pending", verdict=_record("finding time", evidence=_hide), error=_hide, warning=_hide

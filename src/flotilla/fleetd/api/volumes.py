@@ -19,6 +19,7 @@ from ...common.unit.name import APPLICATION_NAME, quote
 from ...messages.protection import RESTORE, UPLOAD, VERIFY, VOLUME, OperationRequest
 from ...messages.volumes import BACKUP, STANDBY, MoveRequest, Volume, VolumeList, VolumeStatus
 from ...plan.render.files import name_backup_file
+from ...store.files import FileStore
 from ..data.users import RefusedError
 from ..data.work import WorkError
 from ..protection.requests import Requests
@@ -73,12 +74,12 @@ def _check_operation(wanted: OperationRequest) -> None:
 
 
 class Volumes:
-    def __init__(self, registry: Registry) -> None:
-        self._registry = registry
+    def __init__(self, registry: Registry, files: FileStore | None) -> None:
+        self._registry, self._files = registry, files
 
     @property
     def _requests(self) -> Requests:
-        return Requests(self._registry.etcd, self._registry.keys, self._registry.ask)
+        return Requests(self._registry.etcd, self._registry.keys, self._registry.ask, self._files)
 
     async def list(self, _request: web.Request) -> web.Response:
         return record_answer(VolumeList(await self._list_statuses()))

@@ -21,6 +21,7 @@ from ..leader.notices import LATER, SOON, Notice
 from ..leader.records import ClusterRecords
 from .migrations import find_settled_release
 from .users import Protected, Users
+from .verifications import judge_verification
 
 #: The keys of metadata that name a machine's zone; the second is usual with fleet.
 ZONE_KEYS = ("zone", "az")
@@ -96,9 +97,8 @@ def _find_failure(own: Protected, copy: StoredSnapshot, users: Users, records: C
 
 
 def _has_failed_verification(own: Protected, copy: StoredSnapshot, records: ClusterRecords) -> bool:
-    last = records.get_protection(own.application).verified.get(STANDBY)
-    is_of_it = last and last.place == copy.machine and any(one.id in last.ids for one in own.volumes)
-    return bool(last and is_of_it and last.error)
+    record, ids = records.get_protection(own.application), [volume.id for volume in own.volumes]
+    return (judge_verification(record, STANDBY, [copy.machine], ids) or Verdict()).has_failed
 
 
 def _find_doubt(own: Protected, copy: StoredSnapshot, records: ClusterRecords) -> str:

@@ -21,7 +21,6 @@ from ...messages.volumes import (
     STANDBY,
     UNMANAGED,
     StandbyStatus,
-    Verification,
     Volume,
     VolumeStatus,
     advise_on_loss,
@@ -31,16 +30,17 @@ from ..leader.records import ClusterRecords
 from .kept_copies import list_emptied_notices
 from .standby_verdict import describe_standby, list_standby_notices
 from .users import Users
+from .verifications import judge_verification
 
 
-def _judge_backup(volume: Volume, record: Protection, verified: Mapping[str, Verification]) -> tuple[float, str]:
+def _judge_backup(volume: Volume, record: Protection, verified: Mapping[str, Verdict]) -> tuple[float, str]:
     """Return the time of the backup that would be left of a volume without its machine, or 0; and what is wrong."""
     failure = record.get_error(BACKUP) and f"its last backup has failed: {record.get_error(BACKUP)}"
     if record.backup is None or (saved := record.backup.find(volume)) is None:
         return 0, failure
     if record.has_new_target:
         return 0, failure or f"{record.target} has got no backup yet: run 'flotilla -p {record.application} backup'"
-    if record.unreadable or verified.get(BACKUP, Verification()).error:
+    if record.unreadable or verified.get(BACKUP, Verdict()).has_failed:
         return 0, failure or record.unreadable
     if record.get_error(CHECK):
         return 0, record.get_error(CHECK)
@@ -60,7 +60,7 @@ def _describe_risk(status: VolumeStatus) -> str:
         return "this copy"
     if standby.verdict.is_proved:
         return f"changes since {time_text(standby.time)} (standby on {standby.host})"
-    if standby.time > status.backup and not status.verified.get(STANDBY, Verification()).error:
+    if standby.time > status.backup and not status.verified.get(STANDBY, Verdict()).has_failed:
         is_open = standby.verdict.evidence and not standby.verdict.has_failed
         failover = "failover not proved" if is_open else "no failover"
         return f"changes since {time_text(standby.time)} (copy on {standby.host}, {failover})"
@@ -77,8 +77,8 @@ def _list_problems(status: VolumeStatus) -> Iterator[str]:
         yield standby.verdict.evidence
     yield from (standby.warning, status.backup_error)
     for kind, verification in status.verified.items():
-        if verification.error:
-            yield f"the verification of its {kind} has failed: {verification.error}"
+        if verification.has_failed:
+            yield f"the verification of its {kind} has failed: {verification.evidence}"
 
 
 def _conclude(status: VolumeStatus) -> VolumeStatus:
@@ -131,9 +131,8 @@ class Statuses:
         )
         record = max(protections, key=lambda one: one.backup.time if one.backup and one.backup.has(volume) else 0)
         places = {STANDBY: machine, BACKUP: record.repository if record.backup and record.backup.has(volume) else ""}
-        verified = {
-            kind: one for kind, one in record.verified.items() if one.place == places[kind] and volume.id in one.ids
-        }
+        verdicts = {kind: judge_verification(record, kind, [place], [volume.id]) for kind, place in places.items()}
+        verified = {kind: verdict for kind, verdict in verdicts.items() if verdict}
         backup, error = _judge_backup(volume, record, verified)
         may_be_left = bool(units) and all(users.units[name].needs.may_leave_data for name in units)
         return replace(

@@ -34,6 +34,8 @@ class Running(Enum):
     """A release changes none, and would take the stop of one for a failure."""
     UPKEEP = auto()
     """A backup, a verification, or a check of the repository."""
+    UNASKED = auto()
+    """A verification that nobody has asked for. It gives way to all other operations."""
     MIGRATE = auto()
     RESTORE = auto()
     """One that another restore may take the place of."""
@@ -54,6 +56,8 @@ class Activity(Enum):
     """A deployment, a rollback, a change of scale or of secrets."""
     DOWN = auto()
     UPKEEP = auto()
+    UNASKED = auto()
+    """Such a verification. It is about the whole cluster, which has to be at rest."""
     MIGRATE = auto()
     RESTORE = auto()
     STOP = auto()
@@ -90,6 +94,7 @@ RULES: Mapping[Activity, Rule] = {
     Activity.RELEASE: Rule(refused_by=(Running.RELEASE, Running.STOP, Running.MOVE)),
     Activity.DOWN: Rule(refused_by=(Running.RELEASE, Running.STOP)),
     Activity.UPKEEP: Rule(waits_for=_OPERATIONS),
+    Activity.UNASKED: Rule(waits_for=tuple(Running)),
     Activity.MIGRATE: Rule(waits_for=(Running.MIGRATE, *_RESTORES)),
     Activity.RESTORE: Rule(refused_by=(Running.MOVE,), waits_for=(Running.FIRM_RESTORE,)),
     Activity.STOP: Rule(waits_for=_RELEASES),
@@ -136,6 +141,8 @@ def _list_of_operation(operation: Operation) -> Iterator[tuple[Running, str]]:
         yield Running.STOP, f"{name or 'it'} is stopped for {what}: try again when that has ended"
     if kind == RESTORE:
         running = Running.RESTORE if name and operation.stage != COMMITTED else Running.FIRM_RESTORE
+    elif operation.unasked_since:
+        running = Running.UNASKED
     else:
         running = Running.MIGRATE if kind == MIGRATE else Running.UPKEEP
     yield running, f"the operation {kind} of {name or 'other volumes'} is under way: wait for its end"
@@ -198,6 +205,8 @@ def judge_move(records: ClusterRecords, kind: MoveKind, volumes: Collection[Volu
 
 def judge_operation(records: ClusterRecords, operation: Operation) -> Clearance:
     """Return whether an operation may begin. A restore is about the volumes that its plan replaces."""
+    if operation.unasked_since:  # only the leader begins one, and a later release or move need not be kept from it
+        return judge(records, Activity.UNASKED, records.applications, records.volumes.values())._replace(guards=())
     replaced = (records.volumes.get((one.replaces, one.volume.name)) for one in operation.plan.volumes)
     activity = _OF_OPERATIONS.get(operation.kind, Activity.UPKEEP)
     return judge(records, activity, [operation.application], [volume for volume in replaced if volume])

@@ -19,13 +19,14 @@ from ...common.reserved_ports import VRRP_GROUP
 from ...common.unit.faults import SYSTEMD
 from ...common.unit.file import runs_once
 from ...common.unit.records import KEPT, Unit
-from ...messages.protection import CHECK, COMMITTED, MIGRATE, RESTORE, VERIFY
+from ...messages.protection import CHECK, COMMITTED, MIGRATE, RESTORE
 from ...messages.releases import ReleaseStatus
 from ...messages.service_names import name_replica, short_name
 from ...messages.verdict import time_text
 from ...messages.volumes import BACKUP, VolumeIndex, advise_on_loss
 from ...store import model
 from ...store.model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
+from ..data.verifications import list_concerns
 from .records import ClusterRecords
 
 KINDS = ("access", "command", "etcd", "job", "machine", "release", "unit")
@@ -247,12 +248,23 @@ def _advise_on_failure(unit: model.Unit) -> str:
     return f"'{command} logs {service}' tells why, '{command} {again}' tries again"
 
 
+def is_on_trial(records: ClusterRecords, application: str) -> bool:
+    """Whether an application is the clone of a verification, whose verdict tells of all that goes wrong with it."""
+    clone = records.applications[application].clone if application in records.applications else None
+    return bool(clone and clone.verification)
+
+
 def of_units(records: ClusterRecords) -> Iterator[Notice]:
     """Units that nothing but a person brings up."""
     for name, unit in records.units.items():
         target = records.targets.get(name, Target())
         has_no_place = Unit(name, (), unit.desired, "", target.machine, target.reason).has_no_place
-        if has_no_place and unit.desired != INACTIVE and KEPT not in target.reason:
+        if (
+            has_no_place
+            and unit.desired != INACTIVE
+            and KEPT not in target.reason
+            and not is_on_trial(records, unit.application)
+        ):
             demands = "constraints" if unit.application else "section [X-Fleet]"
             text = f"{_name_unit(name, unit)} has no machine: {target.reason}; change its {demands}, or the machines"
             yield Notice("unit", name, text, lasts=LATER)
@@ -266,7 +278,7 @@ def of_units(records: ClusterRecords) -> Iterator[Notice]:
         )
         # a job's runs have notices of their own
         has_run = wanted is not None and wanted.is_job and wanted.desired == LOADED and state and not state.error
-        if state and wanted and is_wanted and is_meant and not has_run:
+        if state and wanted and is_wanted and is_meant and not (has_run or is_on_trial(records, wanted.application)):
             # A unit that fails on one machine after the other is one problem.
             subject = f"{name} {machine_id}" if wanted.is_global else name
             problems += _of_state(state, wanted, subject, legend)
@@ -311,6 +323,8 @@ def _describe_failure(name: str, release: ReleaseStatus, is_latest: bool = True)
 def of_releases(records: ClusterRecords) -> Iterator[Notice]:
     """Yield the releases that have failed while nobody waited for them, and those that run with a bad verdict."""
     for name, application in records.applications.items():
+        if is_on_trial(records, name):
+            continue
         if (latest := application.latest) and latest.needs_attention and not (latest.seen and latest.has_failed):
             yield _describe_failure(name, latest)
 
@@ -325,7 +339,7 @@ def list_new_failures(
     new, after = [], {name: token for name, token in told.items() if name in records.applications}
     for name, application in records.applications.items():
         known = next((one.number for one in application.releases if one.token == told.get(name)), 0)
-        for one in application.releases:
+        for one in () if is_on_trial(records, name) else application.releases:
             if one.needs_attention and one.number > known and one.created > now - FAILURES_TOLD:
                 new.append(_describe_failure(name, one, one == application.latest))
                 after[name] = one.token
@@ -349,7 +363,6 @@ def list_cut_runs(records: ClusterRecords) -> Iterator[Notice]:
 def of_backups(records: ClusterRecords, now: float) -> Iterator[Notice]:
     """Yield a notice for each backup that is overdue at a time since the epoch, and each operation that has failed."""
     titles = {BACKUP: "backup", CHECK: "check of its repository", MIGRATE: "repetition of its migrations"}
-    titles |= {kind: f"verification of its {copy}" for copy, kind in VERIFY.items()}
     for name in records.protections.keys() & records.applications.keys():
         record, latest = records.protections[name], records.applications[name].latest
         for kind, one in record.ended.items():
@@ -358,6 +371,8 @@ def of_backups(records: ClusterRecords, now: float) -> Iterator[Notice]:
                 yield Notice(
                     "release", f"{name} {kind}", f"{name}: the {titles.get(kind, kind)} has failed: {one.error}"
                 )
+        for kind, text, has_failed in list_concerns(records, name):
+            yield Notice("release", f"{name} {kind}", f"{name}: {text}", is_advice=not has_failed)
         last = record.ended.get(BACKUP)
         if 0 < record.backup_due < now - BACKUP_GRACE - (last.ended - last.begun if last and not last.error else 0):
             newest = f"the newest is of {time_text(record.backup.time)}" if record.backup else "it has none"

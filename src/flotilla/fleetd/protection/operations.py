@@ -25,8 +25,10 @@ from ...messages.volumes import BACKUP, STANDBY
 from ...plan.backups import digest_settings
 from ...runtime.tasks import cancel_and_wait
 from ...spec.deployment import Deployment
+from ...spec.protection import NEVER
 from ..data.migrations import has_stopped_service, list_pending
 from ..data.users import Users
+from ..data.verifications import find_unasked_time, find_untried
 from ..data.volume_store import Ask
 from ..data.work import Worker, WorkError, read_current
 from ..host import calendar
@@ -46,6 +48,8 @@ CHECK_SECONDS = 30 * 86400.0
 #: Seconds after which an operation that has failed is tried again; for STOP, a backup that has stopped services.
 RETRY = {BACKUP: 300.0, STOP: 3600.0, CHECK: 86400.0, MIGRATE: 300.0}
 REMOVAL_RETRY = 60.0
+#: Seconds after a first release, or a change of the leader as in an upgrade, without an unasked verification.
+SETTLE_SECONDS = 3600.0
 #: ``Protection.tried`` before the first backup.
 UNTRIED = "-"
 
@@ -58,15 +62,17 @@ class Schedule(NamedTuple):
     """The digest of the backups' target and dumps."""
     target: str = ""
     """The address of the repository."""
+    verifies_unasked: bool = False
 
 
 def read_schedule(deployment: Deployment) -> Schedule:
     """Return the operations that apply to a deployment."""
-    times = deployment.verify.times if deployment.verify else ""
+    asked = deployment.verify.times if deployment.verify else ""
+    times = "" if asked == NEVER else asked
     events = {BACKUP: deployment.backup.times, CHECK: "", VERIFY[BACKUP]: times} if deployment.backup else {}
     events |= {VERIFY[STANDBY]: times} if any(one.standby for one in deployment.services) else {}
     address = deployment.backup.locate_repository(deployment.name) if deployment.backup else ""
-    return Schedule(events, digest_settings(deployment), address)
+    return Schedule(events, digest_settings(deployment), address, verifies_unasked=not asked)
 
 
 def awaits_data(records: ClusterRecords, application: str) -> bool:
@@ -116,6 +122,7 @@ class Operations:
         self._admission = Admission(store, self._ask_machines)
         self._schedules: dict[str, tuple[str, Schedule]] = {}
         """By application, with the token of the release that each is of."""
+        self._leads_since = 0.0
         self._works: Mapping[str, Callable[[Run], Awaitable[None]]] = {
             BACKUP: backup.make_backup,
             CHECK: backup.check_repository,
@@ -134,6 +141,7 @@ class Operations:
 
     async def run(self) -> None:
         """Work until it is cancelled, which the leader does when it stops leading."""
+        self._leads_since = time.time()
         running, scheduler = dict[str, asyncio.Task[None]](), asyncio.create_task(self._keep_schedules())
         try:
             while True:
@@ -270,6 +278,9 @@ class Operations:
                 continue
             if kind == CHECK:
                 due[kind] = 0 if is_suspect(record) else find_base(record, kind, now) + CHECK_SECONDS
+            elif kind == VERIFY[BACKUP] and schedule.verifies_unasked:
+                settled = max((one for one in (record.since, self._leads_since) if one <= now), default=0)
+                due[kind] = max(find_unasked_time(record, now), settled + SETTLE_SECONDS)
             elif event:
                 # a backup whose event has no further time is due daily
                 base = find_base(record, kind, now)
@@ -282,7 +293,11 @@ class Operations:
         # a repetition that the loss of a machine has ended begins again as soon as the data are back
         is_cut = stored.get_error(MIGRATE) and list_pending(records, name) and awaits_data(records, name)
         kinds = {*schedule.events, RESTORE, *([] if is_cut else [MIGRATE])}
-        ended = {kind: one for kind, one in stored.ended.items() if kind in kinds}
+        ended = {
+            kind: one
+            for kind, one in stored.ended.items()
+            if kind in kinds and (schedule.verifies_unasked or not one.unasked_since)
+        }
         is_new = BACKUP in schedule.events and not stored.backup_due
         record = replace(stored, ended=ended, since=(now if is_new else stored.since or now) if schedule.events else 0)
         # Release 5.0.0 has noted nothing. An upgrade begins no backup, which may stop services.
@@ -300,7 +315,11 @@ class Operations:
             times[BACKUP] = 0
         if kind := next((kind for kind, moment in times.items() if moment <= now), ""):
             operation = Operation(name, kind, secrets.token_hex(8), now, is_first=is_first and kind == BACKUP)
+            if kind == VERIFY[BACKUP] and schedule.verifies_unasked:
+                untried = find_untried(record, BACKUP)
+                operation = replace(operation, unasked_since=(untried.unasked_since if untried else 0) or now)
             record = record if judge_operation(records, operation).obstacle else begin(record, operation)
         if record != stored and stored == records.get_protection(name):
-            await write_protection(self._worker.etcd, records, record, [self._leader.guard])
+            # the next application is judged with this operation
+            await self._leader.await_write(write_protection(self._worker.etcd, records, record, [self._leader.guard]))
         return min((moment for moment in times.values() if moment > now), default=math.inf)

@@ -24,16 +24,20 @@ from ...messages.protection import (
     Protection,
     RestorePlan,
 )
+from ...messages.releases import Application, Release
 from ...messages.volumes import BACKUP, STANDBY
 from ...spec.deployment import Deployment
+from ...store.files import FileError, FileStore
 from ...store.keys import Keys
-from ...store.model import encode_record
+from ...store.model import RecordError, encode_record
 from ..data.users import RefusedError
 from ..data.volume_store import Ask, VolumeStore
 from ..data.work import read_current
 from ..leader.conflicts import judge_operation
 from ..leader.records import ClusterRecords
+from ..releases.store import ReleaseStore
 from . import restore_plan
+from .changed_secrets import warn_of_secrets
 
 #: How many machines try to read a repository before that counts as impossible.
 READERS = 2
@@ -57,6 +61,10 @@ def begin(record: Protection, operation: Operation) -> Protection:
     """Return the record with a new operation. It starts what an interrupted one, or a broken restore, has stopped."""
     earlier = (record.operation, record.ended.get(RESTORE) if operation.kind == RESTORE else None)
     stopped = sorted({name for one in earlier if one for name in one.stopped})
+    if (running := record.operation) and running.unasked_since:  # else it would begin again at once, without end
+        error = f"the operation {operation.kind} has taken its place: set verify.times to a time without backups"
+        ended = replace(running, ended=operation.begun, error=error, progress="")
+        record = replace(record, ended={**record.ended, ended.kind: ended})
     return replace(record, operation=replace(operation, stopped=tuple(stopped)))
 
 
@@ -86,10 +94,10 @@ def _require_copy(kind: str, deployment: Deployment) -> None:
 
 
 class Requests:
-    """Every call may raise ``EtcdError``, ``WorkError`` and ``RefusedError``."""
+    """Every call may raise ``EtcdError``, ``WorkError`` and ``RefusedError``. Without ``files`` it knows no secrets."""
 
-    def __init__(self, client: e.Etcd, keys: Keys, ask: Ask) -> None:
-        self._etcd, self._keys, self._ask = client, keys, ask
+    def __init__(self, client: e.Etcd, keys: Keys, ask: Ask, files: FileStore | None = None) -> None:
+        self._etcd, self._keys, self._ask, self._files = client, keys, ask, files
         self._volumes = VolumeStore(client, keys, ask)
 
     async def wait(self, application: str, revision: int, seconds: float) -> Protection:
@@ -148,7 +156,15 @@ class Requests:
             copy = restore_plan.find_copy(records, replace(request, origin=origin))
         if copy.plan.origin == STANDBY and request.until and int(copy.plan.time) > request.until:
             raise RefusedError(f"there is only {copy.plan.title}, and nothing is replaced: run this again to take that")
-        return restore_plan.plan_restore(records, request, copy, now)
+        return restore_plan.plan_restore(records, request, copy, now, deployment)
+
+    async def _add_warnings(self, records: ClusterRecords, release: Release, plan: RestorePlan) -> RestorePlan:
+        history = records.applications.get(plan.application, Application(plan.application))
+        try:
+            warnings = await warn_of_secrets(ReleaseStore(self._files), history, release, plan) if self._files else []
+        except (FileError, RecordError) as error:  # that must not keep the data from coming back
+            warnings = [f"it is not known whether passwords have changed since these data were saved: {error}"]
+        return replace(plan, warnings=tuple(warnings), lines=(*plan.lines, *(f"warning: {text}" for text in warnings)))
 
     async def submit(self, request: OperationRequest) -> Operation:
         """Store an operation for the leader and return it; or return the one that has to end first."""
@@ -162,9 +178,10 @@ class Requests:
             operation = Operation(request.application, request.kind, request.token, now)
             if record.operation and not request.dry_run and judge_operation(records, operation).waits:
                 return record.operation
-            _release, deployment = await read_current(self._etcd, records, request.application)
+            release, deployment = await read_current(self._etcd, records, request.application)
             if request.kind == RESTORE:
-                operation = replace(operation, plan=await self._plan_restore(records, request, deployment, now))
+                plan = await self._plan_restore(records, request, deployment, now)
+                operation = replace(operation, plan=await self._add_warnings(records, release, plan))
             elif (own := records.applications.get(request.application)) and own.clone:
                 raise RefusedError(f"a clone has neither backups nor a standby: give -p {own.clone.source}")
             else:

@@ -22,12 +22,12 @@ from ...messages.protection import COMMITTED, RESTORE, STAGED, RestorePlan
 from ...messages.service_names import short_name
 from ...messages.volume_calls import EnterPool
 from ...messages.volumes import advise_on_loss, format_aside_label
-from ...spec import order
 from ...store.model import Unit
 from ..data.migrations import list_pending
 from ..data.users import RefusedError, Users
 from ..data.volume_store import VolumeStore, write_records
 from ..data.work import WorkError, generations, run_together
+from .reach import add_dependants
 from .requests import put_protection
 from .restore_plan import list_commit, note_restore
 from .run import Run, list_ended_copies, list_running
@@ -41,9 +41,9 @@ async def _ask_all(run: Run, plan: RestorePlan, make: Callable[[RestorePlan], Ca
 
 
 def _list_users(run: Run, plan: RestorePlan) -> list[Unit]:
-    """Return the units to stop: all of the application, or without one those that use the volumes."""
+    """Return the units to stop: those of the plan's services, or without an application those that use the volumes."""
     if run.name:
-        return run.list_units()
+        return [unit for unit in run.list_units() if plan.pauses is None or unit.mark("Service") in plan.pauses]
     users = Users(run.records)
     return [users.units[name] for name in users.of([replace(one.volume, machine=one.replaces) for one in plan.volumes])]
 
@@ -118,9 +118,9 @@ async def _join_in_pool(run: Run, plan: RestorePlan) -> None:
             await run.worker.call(own.machine, EnterPool(run.name, generations(own.volumes), final=True))
 
 
-def _describe_ended(run: Run) -> list[str]:
+def _describe_ended(run: Run, plan: RestorePlan) -> list[str]:
     """Return a sentence for each service that is not started: it may have ended over the data that are replaced."""
-    ended = list_ended_copies(run.records, [one.name for one in run.list_units()])
+    ended = list_ended_copies(run.records, [one.name for one in _list_users(run, plan) if run.name])
     names = sorted({short_name(run.name, run.records.units[one].mark("Service")) for _machine, one in ended})
     return [f"{one} has ended, and stays so: run it with 'flotilla -p {run.name} start {one}'." for one in names]
 
@@ -140,9 +140,9 @@ async def restore(run: Run) -> None:
     await _exchange(run, plan, label)
     await _join_in_pool(run, plan)
     result = [f"{', '.join(sorted({one.volume.name for one in plan.volumes}))}: now with the data of {plan.title}."]
-    if run.name and run.list_units() and not run.operation.stopped and not run.operation.result:
+    if run.name and plan.pauses is None and run.list_units() and not run.operation.stopped and not run.operation.result:
         result.append(f"The services were stopped, and stay so: run 'flotilla -p {run.name} start'.")
-    await run.note(result=(*result, *_describe_ended(run)))
+    await run.note(result=(*result, *_describe_ended(run, plan), *(f"warning: {text}" for text in plan.warnings)))
     try:
         await run.start_services(waits=not plan.left)
     except WorkError as error:
@@ -155,9 +155,8 @@ async def repeat_migrations(run: Run) -> None:
     """Run the migrations that the data lack after a failover, while the services that wait for them are stopped."""
 
     def list_dependants() -> list[Unit]:
-        found = {run.records.units[name].mark("Service") for name in list_pending(run.records, run.name)}
-        for service in order.in_order(run.deployment.services):
-            found |= {service.name} if found.intersection(service.waits_for) else set()
+        pending = (run.records.units[name].mark("Service") for name in list_pending(run.records, run.name))
+        found = add_dependants(run.deployment, pending)
         return [one for one in run.list_units() if one.mark("Service") in found]
 
     await run.stop_services(list_dependants)

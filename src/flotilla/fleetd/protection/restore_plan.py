@@ -22,13 +22,17 @@ from ...messages.protection import (
     RestorePlan,
     SavedVolume,
 )
+from ...messages.service_names import short_name
 from ...messages.verdict import time_text
 from ...messages.volumes import BACKUP, STANDBY, StoredSnapshot, Volume, covers, format_aside_label, is_folder
+from ...spec.deployment import Deployment
 from ...store.model import LAUNCHED
 from ..data.migrations import list_undone
 from ..data.users import RefusedError, Users
+from ..data.verifications import judge_verifications
 from ..leader.host import counted
 from ..leader.records import ClusterRecords
+from . import reach
 
 
 @dataclass(frozen=True)
@@ -178,7 +182,10 @@ def find_owner(records: ClusterRecords, name: str) -> str:
 
 
 class _Planner:
-    def __init__(self, records: ClusterRecords, request: OperationRequest, copy: Copy, now: float) -> None:
+    def __init__(
+        self, records: ClusterRecords, request: OperationRequest, copy: Copy, now: float, deployment: Deployment
+    ) -> None:
+        self._deployment = deployment
         self._records, self._request, self._copy, self._now = records, request, copy, now
         self._name, self._users = request.application, Users(records)
         self._units = [one for one in self._users.units.values() if self._name and one.application == self._name]
@@ -273,8 +280,47 @@ class _Planner:
             )
         return succeed(old, self._targets[old.key], self._now)
 
-    def _list_volumes(self) -> Iterator[RestoredVolume]:
+    def _list_mounting(self) -> set[str]:
+        return reach.list_mounting(self._units, [name for name, _source in self._select()])
+
+    def _list_undone(self) -> dict[str, int]:
+        """Return the migrations that run again. Those that work on other volumes than the chosen ones do not."""
         undone = list_undone(self._records, self._name, self._copy.migrations) if self._name else {}
+        if not (self._request.destination or self._request.volumes):
+            return undone
+        services = {name: self._deployment.service(self._records.units[name].mark("Service")) for name in undone}
+        return {
+            name: undone[name]
+            for name, service in services.items()
+            if service is None or reach.may_migrate(self._deployment, service, self._list_mounting())
+        }
+
+    def _list_pausing(self, volumes: Sequence[RestoredVolume]) -> tuple[str, ...] | None:
+        """Return the services that stop for a copy into one volume; None if all do, as for a restore.
+
+        The application's other volumes have to follow one that changes its machine, or gets a subvolume of its own.
+        """
+        first = volumes[0]
+        if not (self._request.destination and self._name) or first.replaces not in ("", first.volume.machine):
+            return None
+        if first.in_pool and self._current.keys() - {first.volume.key}:
+            return None
+        migrations = (self._records.units[name].mark("Service") for name in first.volume.undone)
+        services = self._list_mounting() | reach.add_dependants(self._deployment, migrations)
+        return tuple(sorted(reach.add_guests(self._deployment, services)))
+
+    def _mark_foreign(self, restored: RestoredVolume) -> RestoredVolume:
+        """A volume's own earlier data keep their owners: a wrong change of them may be what is undone."""
+        name, source = restored.volume.name, restored.source
+        known = self._records.volumes.get((source.machine, source.name))
+        if not self._request.destination or name in (source.name, known and known.copy_of):
+            return restored
+        writers = {unit.mark("Service") for unit in self._units if unit.writes(name)}
+        users = {service.config.user or "" for service in self._deployment.services if service.name in writers}
+        return replace(restored, is_foreign=True, user=users.pop() if len(users) == 1 else "")
+
+    def _list_volumes(self) -> Iterator[RestoredVolume]:
+        undone = self._list_undone()
         origin, pooled = (
             self._copy.plan.origin,
             {name for one in self._units if one.needs.standby for name in one.needs.data},
@@ -295,9 +341,10 @@ class _Planner:
                 restored=source.name if origin == VOLUME else self._copy.plan.title,
             )
             replaces = old.machine if old else new.machine * (new.key in self._records.found)
-            yield RestoredVolume(
-                new, source, replaces, is_global, origin == STANDBY or (name in pooled and origin != UPLOAD)
-            )
+            # beside others it joins their subvolume later, so that their services need not stop
+            joins = origin == UPLOAD or (self._request.destination and pooled != {name})
+            in_pool = origin == STANDBY or (name in pooled and not joins)
+            yield self._mark_foreign(RestoredVolume(new, source, replaces, is_global, in_pool))
 
     def _list_left(self, volumes: Sequence[RestoredVolume]) -> list[Volume]:
         """Return the volumes in use that the copy does not replace. None that is sound is parted from its group."""
@@ -337,15 +384,17 @@ class _Planner:
                 yield f"{volume.name} is lost and not in that copy, so its services go on waiting."
             elif not self._request.destination:
                 yield f"{volume.name} is not restored, and stays as it is."
-        if any(one.desired == LAUNCHED and not one.is_job for one in self._units):
+        running = {unit.mark("Service") for unit in self._units if unit.desired == LAUNCHED and not unit.is_job}
+        if running and plan.pauses is None:
             yield f"The services of {self._name} stop for the exchange, and start again."
+        elif pausing := sorted(short_name(self._name, name) for name in running.intersection(plan.pauses or ())):
+            yield f"{', '.join(pausing)} will stop for the exchange, and start again."
         if undone := sorted(self._users.units[name].mark("Service") for name in plan.volumes[0].volume.undone):
             yield f"{', '.join(undone)} will run again, as these data may lack it; to avoid it, roll back first."
 
     def _warn(self, plan: RestorePlan) -> Iterator[str]:
-        record = self._records.get_protection(self._name)
-        if (last := record.verified.get(plan.origin)) and last.error:
-            why = last.error.partition("\n")[0]
+        if (last := judge_verifications(self._records, self._name).get(plan.origin)) and last.has_failed:
+            why = last.evidence.partition("\n")[0]
             yield f"warning: the last verification of its {plan.origin}, at {time_text(last.time)}, has failed: {why}"
         yield from sorted(
             {f"warning: {one.source.doubt.rpartition(': ')[0]}." for one in plan.volumes if one.source.doubt}
@@ -368,7 +417,7 @@ class _Planner:
             raise RefusedError(f"{self._name} has none of the volumes in that copy ({names}): choose another one")
         left = self._list_left(volumes)
         lost = tuple(one.name for one in left if is_lost(one, self._records) and self._users.of([one]))
-        plan = replace(self._copy.plan, volumes=volumes, left=lost)
+        plan = replace(self._copy.plan, volumes=volumes, left=lost, pauses=self._list_pausing(volumes))
         return replace(plan, lines=(*self._explain(plan, left), *self._warn(plan)))
 
 
@@ -381,12 +430,14 @@ def succeed(old: Volume, machine: str, now: float) -> Volume:
     return replace(new, previous=previous, leftovers={**old.leftovers, old.machine: format_aside_label(now)})
 
 
-def plan_restore(records: ClusterRecords, request: OperationRequest, copy: Copy, now: float) -> RestorePlan:
+def plan_restore(
+    records: ClusterRecords, request: OperationRequest, copy: Copy, now: float, deployment: Deployment
+) -> RestorePlan:
     """Return what a restore from a copy would do. Raises RefusedError.
 
     :param now: seconds since the epoch, which name what is set aside
     """
-    return _Planner(records, request, copy, now).plan()
+    return _Planner(records, request, copy, now, deployment).plan()
 
 
 def list_commit(records: ClusterRecords, plan: RestorePlan) -> tuple[list[Volume], list[Volume], list[StoredSnapshot]]:

@@ -2,22 +2,30 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Proves a standby copy or a backup: reads all of it, starts a clone of it, runs the user's checks, and removes it."""
+"""Proves a standby copy or a backup: reads all of it, starts a clone of it, runs the user's checks, and removes it.
+
+A verification that nobody has asked for must cost production nothing. Its clone reaches nothing else, starts only if
+the machines have memory to spare, and ends when one is lost. And it must not condemn the backup of an application that
+merely cannot run as a clone.
+"""
 
 from __future__ import annotations
 
 import json
 import secrets
 import time
-from collections.abc import Iterator
+from collections.abc import Awaitable, Iterator
 from dataclasses import replace
+from typing import TypeVar
 
-from ...messages.data_calls import HashSnapshot
+from ...messages.data_calls import FindOlderFiles, HashSnapshot, MeasureMemory
 from ...messages.errors import VersionError
-from ...messages.protection import CHECK, Operation, RestorePlan
-from ...messages.releases import ROLLED_BACK, Application, Clone
+from ...messages.protection import ARRIVED_EMPTY, CHECK, Operation, RestorePlan, Trial
+from ...messages.releases import ROLLED_BACK, Application, Clone, ReleaseStatus
+from ...messages.service_names import short_name
+from ...messages.verdict import Verdict
 from ...messages.volume_calls import RunCommand
-from ...messages.volumes import BACKUP, STANDBY, StoredSnapshot, Verification
+from ...messages.volumes import BACKUP, STANDBY, StoredSnapshot, size_text
 from ...plan.data import own_data
 from ...plan.errors import PlanError
 from ...plan.isolation import name_service
@@ -29,17 +37,24 @@ from ...store.files import FileError
 from ..data.standby_checks import Readiness
 from ..data.standby_verdict import judge_placement
 from ..data.users import Users
+from ..data.verifications import judge_trial
 from ..data.work import WorkError, read_current, run_together
 from ..releases.admission import Admission
 from ..releases.clones import list_copies, remove_data
-from ..releases.observe import find_exit
+from ..releases.observe import find_exit, observe
 from ..releases.store import ConflictError
 from .backup import check_repository
 from .run import Run
 
+T = TypeVar("T")
+
 AUTHOR = "the cluster"
 #: Seconds for which the clone's replicas have to keep running once all are up.
 MONITOR_SECONDS = 5
+#: Seconds by which the clock of a machine may differ from the leader's.
+CLOCK_SECONDS = 60
+#: Bytes of memory that an unasked verification leaves free on each machine.
+SPARE_MEMORY = 256 << 20
 
 
 class UntriedError(WorkError):
@@ -51,16 +66,17 @@ def name_clone(application: str) -> str:
     return f"{application[:57]}-verify"
 
 
-async def _submit(admission: Admission, name: str, request: ReleaseRequest, copy: RestorePlan | None = None) -> None:
+async def _unless_refused(name: str, work: Awaitable[T]) -> T:
     try:
-        await admission.store_release(name, request, copy)
+        return await work
     except (PlanError, ConflictError, FileError, VersionError) as error:
         raise UntriedError(f"the clone {name} is refused: {'; '.join(map(str, error.args))}") from None
 
 
 async def remove_clone(admission: Admission, clone: Application) -> None:
     """Have a clone removed with its data, without waiting for that. Raises WorkError."""
-    await _submit(admission, clone.name, ReleaseRequest(clone.base, secrets.token_hex(8), AUTHOR, remove=True))
+    request = ReleaseRequest(clone.base, secrets.token_hex(8), AUTHOR, remove=True)
+    await _unless_refused(clone.name, admission.store_release(clone.name, request))
 
 
 async def _clear(run: Run, admission: Admission) -> None:
@@ -120,24 +136,100 @@ async def _read_repository(run: Run) -> None:
     await run.change(lambda record: replace(record, ended={**record.ended, CHECK: check}))
 
 
-async def _start_clone(run: Run, admission: Admission, copy: RestorePlan) -> None:
-    name, settings = name_clone(run.name), run.deployment.verify or VerifySettings()
+async def _mark_filled(run: Run, copy: RestorePlan) -> RestorePlan:
+    """Return a copy in which the volumes that had files when it was made must have some."""
+    data = [volume for volume in Users(run.records).list_data(run.name) if not run.records.is_gone(volume.machine)]
+    filled: set[tuple[str, str]] = set()
+    for machine in sorted({volume.machine for volume in data}):
+        own = {volume.name: volume.id or machine for volume in data if volume.machine == machine}
+        try:
+            names = await run.worker.call(machine, FindOlderFiles(tuple(own), copy.time - CLOCK_SECONDS))
+        except WorkError as error:
+            raise UntriedError(str(error)) from None
+        filled |= {(name, own[name]) for name in names}
+    volumes = (
+        replace(part, needs_files=(part.source.name, part.source.id or part.source.machine) in filled)
+        for part in copy.volumes
+    )
+    return replace(copy, volumes=tuple(volumes))
+
+
+async def _require_memory(run: Run, seed: RestorePlan) -> None:
+    """Fail unless each machine can spare what the clone's services may take there, going by their originals."""
+    services = {unit.name: unit.mark("Service") for unit in run.list_units()}
+    machines, call = run.records.machines(), MeasureMemory(tuple(services))
+    try:
+        reports = dict(
+            zip(machines, await run_together(*(run.worker.call(key, call) for key in machines)), strict=True)
+        )
+    except WorkError as error:
+        raise UntriedError(str(error)) from None
+    used: dict[str, int] = {}
+    for unit, size in (pair for report in reports.values() for pair in report.used.items()):
+        used[services[unit]] = max(size, used.get(services[unit], 0))
+    for machine in (machine for machine in machines.values() if not (machine.draining or machine.faults)):
+        coming = (
+            service for service in run.deployment.services if machine.id in seed.machines or not own_data(service)
+        )
+        need, free = SPARE_MEMORY + sum(used.get(service.name, 0) for service in coming), reports[machine.id].available
+        if free < need:
+            raise UntriedError(
+                f"{run.records.host_name(machine.id)} has {size_text(free)} of memory free, and its clone may need"
+                f" {size_text(need)}: make room, or set verify.times to have it verified all the same"
+            )
+
+
+def _make_request(run: Run) -> ReleaseRequest:
+    settings = run.deployment.verify or VerifySettings()
     deployment = replace(run.deployment, services=[replace(one, monitor=None) for one in run.deployment.services])
     # its services ask for the labels that the source's built images have
     pins = tuple(replace(one, built_from="") for one in run.release.images)
     deploy = Deploy(deployment, pins, clone=Clone(run.name, allow=tuple(settings.allow), verification=run.token))
     policy = Policy(run.release.timeout, MONITOR_SECONDS, rollback=False)
-    await _submit(admission, name, ReleaseRequest((0, 0), secrets.token_hex(8), AUTHOR, "", policy, deploy), copy)
+    return ReleaseRequest((0, 0), secrets.token_hex(8), AUTHOR, "", policy, deploy)
+
+
+async def _judge_fetch(run: Run, copy: RestorePlan, status: ReleaseStatus) -> WorkError:
+    """Return the error for a clone that has not got its data. A full disk or a network says nothing about a copy."""
+    if ARRIVED_EMPTY in status.message:
+        return WorkError(f"{status.message}: look at it with 'flotilla up -p NAME --clone {run.name}'")
+    if copy.origin == STANDBY or "make room" in status.message:
+        return UntriedError(status.message)
+    if not run.operation.unasked_since:  # the repository has just been read
+        return WorkError(f"{copy.title} cannot be restored: {status.message}")
+    if run.operation.unasked_since == run.operation.begun:
+        await _read_repository(run)
+    return UntriedError(status.message)
+
+
+def _judge_start(run: Run, text: str) -> WorkError:
+    """Return the error for a clone that does not start. Unasked, the copy is blamed only if a clone has worked."""
+    name, earlier = name_clone(run.name), run.record.verified.get(BACKUP)
+    units = observe(run.records, [key for key, unit in run.records.units.items() if unit.application == name]).units
+    if any(unit.has_no_place for unit in units.values()):
+        return UntriedError(text)
+    current = run.records.applications.get(run.name, Application(run.name)).current
+    if not run.operation.unasked_since or (earlier and current and earlier.time > current.created):
+        return WorkError(text)
+    hint = f"a clone reaches neither the internet nor other applications: try it with 'flotilla -p {run.name} verify'"
+    return UntriedError(f"{text.partition(chr(10))[0]}; {hint}")
+
+
+async def _start_clone(run: Run, admission: Admission, copy: RestorePlan) -> None:
+    name, request = name_clone(run.name), _make_request(run)
+    if run.operation.unasked_since:
+        await _require_memory(run, await _unless_refused(name, admission.plan_seed(name, request, copy)))
+    await _unless_refused(name, admission.store_release(name, request, await _mark_filled(run, copy)))
     await run.note(progress=f"Starting {copy.title} as the clone {name}")
     await run.wait_until(lambda: not run.records.applications.get(name, Application(name)).active)
     if (status := run.records.applications.get(name, Application(name)).latest) is None:
         raise UntriedError("its clone was removed meanwhile: verify again")
-    if status.state == ROLLED_BACK and copy.origin == STANDBY:  # it has not got its snapshot, as in a full pool
-        raise UntriedError(status.message)
+    if status.state == ROLLED_BACK:
+        raise await _judge_fetch(run, copy, status)
     if status.unobserved:
         raise UntriedError(status.verdict.evidence)
     if status.has_failed:
-        raise WorkError("\n  ".join([f"{copy.title} does not start: {status.message}", *status.logs[-5:]]))
+        raise _judge_start(run, "\n  ".join([f"{copy.title} does not start: {status.message}", *status.logs[-5:]]))
     running = {
         run.records.units[key[1]].mark("Service")
         for key, one in run.records.states.items()
@@ -145,8 +237,8 @@ async def _start_clone(run: Run, admission: Admission, copy: RestorePlan) -> Non
     }
     services = (one for one in run.deployment.services if one.name in running and not one.ends)
     if failure := find_exit(run.records, [f"{name_service(one.name, run.name, name)}@1.service" for one in services]):
-        raise WorkError(
-            f"{failure.unit} exits on {copy.title}: see its journal on {run.records.host_name(failure.machine)}"
+        raise _judge_start(
+            run, f"{failure.unit} exits on {copy.title}: see its journal on {run.records.host_name(failure.machine)}"
         )
 
 
@@ -163,18 +255,33 @@ async def _run_checks(run: Run, copy: RestorePlan) -> None:
             raise WorkError(f"the check of {service} fails on {copy.title} ({error}): {hint}") from None
 
 
-def _describe_success(deployment: Deployment, copy: RestorePlan) -> Iterator[str]:
+def _describe_pass(deployment: Deployment, copy: RestorePlan, verdict: Verdict) -> Iterator[str]:
     checks = (deployment.verify or VerifySettings()).check
-    yield f"Verified {copy.title}: all services have come up on it{', and its checks have passed' * bool(checks)}."
+    if verdict.is_proved:
+        yield f"Verified {copy.title}: {verdict.evidence}."
+    else:
+        yield f"{copy.title[0].upper()}{copy.title[1:]} starts, data not checked: {verdict.evidence}."
     for one in deployment.services:
         if own_data(one) and not (one.name in checks or one.ends or one.health or build_spec(one).ready_ports):
             yield f"{one.name} has only had to run for {MONITOR_SECONDS} s: give it a healthcheck, or a verify.check."
+
+
+async def _try_copy(run: Run, admission: Admission, copy: RestorePlan) -> None:
+    if copy.origin == STANDBY:
+        await _read_standby(run)
+    elif not run.operation.unasked_since:  # else the clone reads the newest backup, and the monthly check the others
+        await _read_repository(run)
+    await _start_clone(run, admission, copy)
+    await _run_checks(run, copy)
 
 
 async def verify(run: Run, admission: Admission, origin: str) -> None:
     """Verify an application's STANDBY or newest BACKUP, and record the result."""
     await _clear(run, admission)
     await run.await_release()
+    settings, is_unasked = run.deployment.verify or VerifySettings(), bool(run.operation.unasked_since)
+    if is_unasked and settings.allow:
+        raise UntriedError("verify.allow lets its clone reach others, so that starts only when asked: set verify.times")
     if (copy := list_copies(run.records, run.deployment).get(origin)) is None or not copy.volumes:
         hint = f"run 'flotilla -p {run.name} backup'" if origin == BACKUP else "see 'flotilla volume ls'"
         raise UntriedError(f"{run.name} has no {'backup' if origin == BACKUP else 'standby copy'} to start: {hint}")
@@ -183,14 +290,15 @@ async def verify(run: Run, admission: Admission, origin: str) -> None:
     if new := [one.name for one in data if one.used and one.name not in names]:
         raise UntriedError(f"{copy.title} lacks {new[0]}: run 'flotilla -p {run.name} backup'")
     place = copy.machines[0] if origin == STANDBY else run.record.repository
-    result = Verification(0, "", place, tuple(one.source.id for one in copy.volumes))
+    result = Trial(0, "", place, tuple(one.source.id for one in copy.volumes))
     present = [*run.records.presence]
     try:
-        await (_read_standby if origin == STANDBY else _read_repository)(run)
-        await _start_clone(run, admission, copy)
-        await _run_checks(run, copy)
+        await run.worker.watching(
+            _try_copy(run, admission, copy), lambda: run.worker.lost(*present) if is_unasked else ""
+        )
         release, _deployment = await read_current(run.worker.etcd, run.records, name_clone(run.name))
-        result = replace(result, ids=tuple(one.source.id for one in release.seed.volumes))
+        checked = tuple(short_name(run.name, service) for service in settings.check)
+        result = replace(result, ids=tuple(one.source.id for one in release.seed.volumes), checked=checked)
     except UntriedError:
         raise
     except WorkError as error:
@@ -199,5 +307,8 @@ async def verify(run: Run, admission: Admission, origin: str) -> None:
         result = replace(result, error=str(error))
     result = replace(result, time=time.time())
     await run.change(lambda record: replace(record, verified={**record.verified, origin: result}))
-    await run.note(error=result.error, result=() if result.error else tuple(_describe_success(run.deployment, copy)))
+    if (verdict := judge_trial(result)).has_failed:
+        await run.note(error=verdict.evidence, verdict=verdict)
+    else:
+        await run.note(result=tuple(_describe_pass(run.deployment, copy, verdict)), verdict=verdict)
     await _clear(run, admission)

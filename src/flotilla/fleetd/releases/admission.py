@@ -106,6 +106,13 @@ class Admission:
             _check_versions(view.records)
         return plan
 
+    async def plan_seed(self, name: str, request: ReleaseRequest, copy: RestorePlan) -> RestorePlan:
+        """Return where the leader's own request for a new clone would bring the data of a copy. Raises PlanError."""
+        view = await self._read_snapshot(name, request)
+        request = await _isolate(request, view)
+        permit = await UNRESTRICTED.apply_to(request, view.state)
+        return (await self._plan(await self._prepare(request, view, permit), view, copy, permit)).release.seed
+
     async def release(self, name: str, request: ReleaseRequest, rights: Rights = UNRESTRICTED) -> Application:
         """Plan a request, store its release, and return the new history. Raises PlanError if it is refused.
 

@@ -53,6 +53,15 @@ function release(application) {
 
 const copyAge = (application, time) => (time ? ago(time) : application.has_data ? "none" : "");
 
+/** What verifications have shown of each copy; nothing if none was tried. */
+function verified({ verified: verdicts = {} }) {
+  const lines = Object.entries(verdicts).map(([copy, { finding = "unknown", evidence = "", time }]) => {
+    const word = finding === "unknown" && time ? "starts, data not checked" : finding;
+    return h("div", { title: evidence }, wrong(`${copy} ${word}`, finding === "failed"), h("small", { textContent: time ? ago(time) : "" }));
+  });
+  return lines.length ? h("div", {}, ...lines) : "";
+}
+
 /** The age of the standby copy, and fleetd's verdict unless that is "proved". */
 function standby(application) {
   const age = copyAge(application, application.standby), { standby_verdict: verdict } = application;
@@ -165,7 +174,7 @@ async function rollBack(application, number) {
 
 function drawApplication(application) {
   const { name, addresses = [], releases } = application, jobs = jobsOf(application);
-  const facts = [["Address", addresses.length && h("span", {}, ...addresses.flatMap((one) => [link(one), " "]))], ["Release", release(application)], ["Backup", copyAge(application, application.backup)], ["Standby", standby(application)], ["Clone of", application.clone_of]];
+  const facts = [["Address", addresses.length && h("span", {}, ...addresses.flatMap((one) => [link(one), " "]))], ["Release", release(application)], ["Backup", copyAge(application, application.backup)], ["Standby", standby(application)], ["Verified", verified(application)], ["Clone of", application.clone_of]];
   $("application-title").textContent = name;
   fill($("about"), ...facts.filter(([, value]) => value).map(([key, value]) => h("div", {}, h("dt", { textContent: key }), h("dd", {}, value))));
   fill($("services"), table(["Service", "Running", ...GRAPHS.map(([title]) => title)], serviceRows(application)), ...(view.figures?.silent ?? []).map((text) => h("p", {}, wrong(text))));

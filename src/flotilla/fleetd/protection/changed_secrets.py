@@ -1,0 +1,81 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Finds the passwords that have changed since a copy was made. Its data may hold the earlier ones, as a database does.
+
+Only names, times and the random versions of secrets decide. No earlier value is brought back unasked: it may have been
+replaced because it has leaked.
+"""
+
+from __future__ import annotations
+
+import calendar
+import re
+import time
+from collections.abc import Iterator
+
+from ...messages.protection import RestorePlan
+from ...messages.releases import ROLLED_BACK, Application, Release
+from ...messages.volumes import ASIDE
+from ...plan.secrets import Secrets
+from ...spec import secret_uses
+from ..releases.secrets import SecretStore
+from ..releases.store import ReleaseStore
+
+_PASSWORD = re.compile("pass|secret|key", re.IGNORECASE)
+
+
+def _find_time(plan: RestorePlan) -> int:
+    """Return the second of a plan's data; 0 if it is not known."""
+    label = re.search(rf"\.{ASIDE}([0-9]{{8}}T[0-9]{{6}})$", plan.volumes[0].source.name)
+    try:
+        return int(plan.time) or (calendar.timegm(time.strptime(label[1], "%Y%m%dT%H%M%S")) if label else 0)
+    except ValueError:  # a person has named a volume so
+        return 0
+
+
+def _list_versions(release: Release) -> dict[str, str]:
+    """Return the version of each secret that the services of a release have."""
+    users = (user for user in release.secrets if user not in (secret_uses.BACKUP, secret_uses.PROXY))
+    return {name: version for user in users for name, version in release.secrets[user].items()}
+
+
+def list_changed_secrets(known: Secrets, now: Release, then: Release | None, moment: int) -> dict[str, bool]:
+    """Map each secret that has changed since a moment to whether the cluster's previous value is that of then.
+
+    :param then: the release that ran at that moment; None if the cluster does not have it
+    """
+    used, previous = _list_versions(now), known.previous
+    if then is not None:
+        had = {name: version for name, version in _list_versions(then).items() if used.get(name, version) != version}
+        return {name: name in previous and previous[name].version == version for name, version in had.items()}
+    # before the first deployment nothing tells which are used, but a generated one cannot be the old one
+    wanted = used if now.description else [name for name, secret in known.secrets.items() if secret.is_generated]
+    changed = (name for name in wanted if name in known.secrets and known.secrets[name].time >= moment)
+    return {name: name in previous and previous[name].time <= moment for name in changed}
+
+
+def _explain(plan: RestorePlan, secrets: dict[str, bool], variables: list[str]) -> Iterator[str]:
+    risk = "since these data were saved. If they hold the earlier value, as a database does, services cannot log in"
+    command = f"flotilla -p {plan.application} secret set"
+    for name, is_kept in sorted(secrets.items()):
+        if is_kept:
+            cure = f"run '{command} --previous {name}'"
+        else:
+            cure = f"give that value to '{command} {name}', or set the present one in the database"
+        yield f"the secret {name} has been set {risk}: after the restore, {cure}"
+    for name in variables:
+        yield f"the variable {name} has changed {risk}: after the restore, deploy with that value"
+
+
+async def warn_of_secrets(store: ReleaseStore, history: Application, now: Release, plan: RestorePlan) -> list[str]:
+    """Return a sentence with the cure for each password that a plan's data may not know. Raises FileError."""
+    if not (plan.application and (moment := _find_time(plan))):
+        return []
+    earlier = [status for status in history.releases if status.created < moment and status.state != ROLLED_BACK]
+    then = await store.release(history.name, earlier[-1].number) if earlier else None
+    secrets = SecretStore(store.files)
+    changed = list_changed_secrets((await secrets.read(history.name))[0], now, then, moment)
+    # a variable that is made of a secret would be named twice
+    variables = await secrets.list_changed_variables(now, then) if then and not changed else []
+    return list(_explain(plan, changed, list(filter(_PASSWORD.search, variables))))

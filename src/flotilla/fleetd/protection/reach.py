@@ -1,0 +1,56 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Which services and migrations it concerns when some of an application's volumes get other data. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from ...common.unit.name import expand
+from ...messages.volumes import overlaps
+from ...plan.data import own_data
+from ...spec import order
+from ...spec.deployment import Deployment
+from ...spec.service import Service
+from ...store.model import Unit
+
+
+def list_mounting(units: Iterable[Unit], volumes: Collection[str]) -> set[str]:
+    """Return the services of those units that mount one of these volumes, or may have it of another container."""
+
+    def mounts(unit: Unit) -> bool:
+        names = (*unit.claims.volumes, *unit.claims.read_volumes, *unit.data_if_written)
+        return any(overlaps(expand(name, unit.name), volume) for name in names for volume in volumes)
+
+    return {unit.mark("Service") for unit in units if unit.claims.volumes_from or mounts(unit)}
+
+
+def add_dependants(deployment: Deployment, services: Iterable[str]) -> set[str]:
+    """Return these services and all that wait for them, also by way of others."""
+    found = set(services)
+    for service in order.in_order(deployment.services):
+        if found.intersection(service.waits_for):
+            found.add(service.name)
+    return found
+
+
+def add_guests(deployment: Deployment, services: Iterable[str]) -> set[str]:
+    """Return these services and those in their namespaces, which stop and start with them."""
+    found = set(services)
+    for service in order.in_order(deployment.services):
+        if service.joins in found:
+            found.add(service.name)
+    return found
+
+
+def may_migrate(deployment: Deployment, migration: Service, mounting: Collection[str]) -> bool:
+    """Whether a migration may work on the volumes of these services.
+
+    It works on what it mounts, and on the data of the services that it waits for. One that names no data in either way
+    may reach any service that runs before it.
+    """
+    reached = [migration.name, *order.find_needed(migration, deployment.services)]
+    if any(own_data(service) for service in deployment.services if service.name in reached):
+        return any(name in mounting for name in reached)
+    return bool({*mounting} - add_dependants(deployment, [migration.name])) or migration.name in mounting
