@@ -12,6 +12,7 @@ short_description: Give an application the data of a backup or another copy
 description:
   - Does what C(flotilla restore) does. It prepares the data, stops the services, sets their volumes aside, and starts
     them again in order. Data whose machine is away come to another one.
+  - For an application with a standby it ends when that has a copy of the new data, and fails if none can be made.
   - With O(time), or with a volume as O(source), it restores that copy once. Otherwise it acts only if the application
     has lost data, or their machine is away.
   - It warns of each password that has changed since the copy was made, also in check mode.

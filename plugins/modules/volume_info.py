@@ -108,7 +108,7 @@ volumes:
       type: str
       sample: ""
     standby:
-      description: The name of the host to which a failover would work now, or empty.
+      description: The name of the host to which a failover is proved to work now, or empty.
       type: str
       sample: core-02
     last_standby_copy:
@@ -137,7 +137,7 @@ volumes:
       type: str
       sample: ""
     kept_until:
-      description: For the old copy that a move has left, when it is removed, in ISO 8601. Empty for all other volumes.
+      description: When a copy from before a move, a migration or a loss of files goes, in ISO 8601. Empty for others.
       type: str
       sample: ""
     error:

@@ -20,6 +20,7 @@ from flotilla.common.unit import standbys
 from flotilla.common.unit.faults import NETWORK
 from flotilla.etcd import op_put
 from flotilla.fleetd.data import standby, upkeep
+from flotilla.fleetd.data.standby_verdict import list_standby_notices
 from flotilla.fleetd.data.work import Worker
 from flotilla.fleetd.leader import notices
 from flotilla.messages.verdict import Finding
@@ -250,6 +251,8 @@ def test_a_deployment_fails_while_it_has_no_copy(shop: Shop, monkeypatch: pytest
     shop.cluster.failures |= {(letter, "enter-pool", False): "cannot mount the pool" for letter in "abc"}
     write(shop)
     assert "its standby copy fails: core-" in shop.refused("up", "--monitor=0")
+    (notice,) = list_standby_notices(shop.cluster.run(shop.cluster.api.volumes.read_records()))
+    assert ("cannot mount" in notice.text, "cannot mount" in notice.summary) == (True, False), "viewers get no output"
     assert len(runs_on(shop)) == 1
 
 
@@ -310,6 +313,14 @@ def test_a_standby_needs_a_quorum_without_its_machine(shop: Shop) -> None:
     assert ("would have no quorum" in shop.ok("up"), status(shop).standby.verdict.is_proved) == (True, False)
     set_members(b=True, c=True, d=False)
     assert status(shop).standby.verdict.is_proved
+
+
+def test_a_doubt_that_no_check_can_end_is_no_success_and_stops_no_failover(shop: Shop, second: str) -> None:
+    api, members = shop.cluster.api, {"https://core-a:2379": True, "https://x:2379": False, "https://y:2379": False}
+    shop.cluster.run(api.etcd.txn([], [op_put(api.keys.notices, notices.encode(notices.Record(etcd=members)))]))
+    assert (status(shop).standby.verdict.finding, "not proved" in status(shop).at_risk) == (Finding.UNKNOWN, True)
+    shop.cluster.run(shop.cluster.machines[0].die())
+    wait("the failover", SECONDS, lambda: second in runs_on(shop), pause=0.05)
 
 
 def test_the_copy_outlives_down_and_goes_with_its_volume(shop: Shop, second: str) -> None:

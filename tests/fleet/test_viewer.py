@@ -24,7 +24,7 @@ from flotilla.fleetd.leader import notices
 from flotilla.fleetd.leader.records import ClusterRecords
 from flotilla.messages.protection import Operation, Protection
 from flotilla.messages.releases import FAILED, Application, ReleaseStatus, ServiceProgress
-from flotilla.messages.volumes import StoredSnapshot, Volume
+from flotilla.messages.volumes import Volume
 from flotilla.spec.keys import keys_of
 from flotilla.spec.proxy import Proxy
 from flotilla.spec.service import Service
@@ -213,7 +213,6 @@ def test_notices_and_metrics_quote_no_program() -> None:
     image.presence[machine.id], image.draining[machine.id] = machine, "{}"
     image.applications["shop"] = Application("shop", (ReleaseStatus(1, FAILED, message=SECRET),))
     image.protections["shop"] = FAILED_BACKUP
-    image.snapshots[machine.id, "shop"] = StoredSnapshot("shop", machine.id, error=SECRET)
     image.volumes[machine.id, "data"] = Volume("data", machine.id, "shop", error=SECRET, loss=SECRET)
     state = UnitState("db.service", machine.id, "", "loaded", "failed", "failed", "launched", error=SECRET)
     found = [
@@ -223,7 +222,7 @@ def test_notices_and_metrics_quote_no_program() -> None:
         *notices._of_state(state, Unit(state.name, ()), state.name, "core-01"),
     ]
     found = list(notices.decode(notices.encode(notices.Record(tuple(found)))).notices)
-    assert sum(SECRET in one.text for one in found) == len(found) - 1 == 7
+    assert sum(SECRET in one.text for one in found) == len(found) - 1 == 6
     answer = viewer.restrict("notices", json.dumps({"notices": [*map(notices.show, found)]}).encode()).decode()
     engine, client = MagicMock(led_since=0, plans=0, writes=0), MagicMock(**{"cluster.requests": 0})
     metrics = metrics_of(engine, MagicMock(), MagicMock(machine=machine), client, MagicMock(notices=found)).render()
