@@ -15,9 +15,8 @@ from shop import Shop
 from support.wait import wait
 
 from flotilla.common import codec
-from flotilla.fleetd.data import verifications
-from flotilla.fleetd.data.verifications import DAY, MONTH, WEEK, find_unasked_time, judge_verification
-from flotilla.fleetd.leader import notices
+from flotilla.fleetd.leader import notices, verifications
+from flotilla.fleetd.leader.verifications import DAY, MONTH, WEEK, find_unasked_time, judge_verification
 from flotilla.fleetd.protection import operations, verify
 from flotilla.messages.data_calls import FindOlderFiles, ListBackups, MeasureMemory, MemoryReport, StageVolumes
 from flotilla.messages.protection import ARRIVED_EMPTY, Backup, BackupList, Operation, Protection, Trial

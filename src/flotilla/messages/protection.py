@@ -281,7 +281,7 @@ class Operation:
 
 @dataclass(frozen=True)
 class Trial:
-    """What was observed when a copy was last started as a clone. ``fleetd/data/verifications.py`` judges it.
+    """What was observed when a copy was last started as a clone. ``fleetd/leader/verifications.py`` judges it.
 
     :ivar error: why it has failed
     :ivar place: the id of the standby machine, or the address of the repository

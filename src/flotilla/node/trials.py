@@ -17,7 +17,12 @@ PROC, CGROUPS = Path("/proc"), Path("/sys/fs/cgroup")
 
 def find_older_files(call: FindOlderFiles) -> tuple[str, ...]:
     """Raises CtlError and OSError."""
-    present = (storage for storage in map(Storage, call.volumes) if storage.path)
+    # of a single file or of a driver's mount no copy has anything
+    present = (
+        storage
+        for storage in map(Storage, call.volumes)
+        if storage.path and (storage.bound or (storage.is_plain and storage.path.is_dir()))
+    )
     return tuple(storage.name for storage in present if has_files(storage.find_files(), call.before))
 
 

@@ -18,8 +18,8 @@ from ...messages.releases import Application, Release, StoredUnit
 from ...messages.service_names import choose_services, explain_missing, require_application, short_name
 from ...plan.addresses import list_addresses
 from ..data.standby_verdict import judge_standbys
-from ..data.verifications import judge_verifications
 from ..leader.notices import Notice
+from ..leader.verifications import judge_verifications
 from ..releases import observe, overview
 from ..streams.figures import gather_figures
 from .answers import ApiError

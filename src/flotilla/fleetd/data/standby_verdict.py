@@ -19,9 +19,9 @@ from ...store.model import Machine
 from ..leader.host import counted
 from ..leader.notices import LATER, SOON, Notice
 from ..leader.records import ClusterRecords
+from ..leader.verifications import judge_verification
 from .migrations import find_settled_release
 from .users import Protected, Users
-from .verifications import judge_verification
 
 #: The keys of metadata that name a machine's zone; the second is usual with fleet.
 ZONE_KEYS = ("zone", "az")

@@ -27,10 +27,10 @@ from ...messages.volumes import (
 )
 from ..leader.notices import Notice
 from ..leader.records import ClusterRecords
+from ..leader.verifications import judge_verification
 from .kept_copies import list_emptied_notices
 from .standby_verdict import describe_standby, list_standby_notices
 from .users import Users
-from .verifications import judge_verification
 
 
 def _judge_backup(volume: Volume, record: Protection, verified: Mapping[str, Verdict]) -> tuple[float, str]:

@@ -26,8 +26,8 @@ from ...messages.verdict import time_text
 from ...messages.volumes import BACKUP, VolumeIndex, advise_on_loss
 from ...store import model
 from ...store.model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
-from ..data.verifications import list_concerns
 from .records import ClusterRecords
+from .verifications import list_concerns
 
 KINDS = ("access", "command", "etcd", "job", "machine", "release", "unit")
 

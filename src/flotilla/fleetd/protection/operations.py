@@ -28,13 +28,13 @@ from ...spec.deployment import Deployment
 from ...spec.protection import NEVER
 from ..data.migrations import has_stopped_service, list_pending
 from ..data.users import Users
-from ..data.verifications import find_unasked_time, find_untried
 from ..data.volume_store import Ask
 from ..data.work import Worker, WorkError, read_current
 from ..host import calendar
 from ..leader.conflicts import judge_operation
 from ..leader.loop import LeaderLoop
 from ..leader.records import ClusterRecords
+from ..leader.verifications import find_unasked_time, find_untried
 from ..releases.admission import Admission
 from ..releases.store import ReleaseStore
 from . import backup, restore, verify

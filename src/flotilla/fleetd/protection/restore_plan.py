@@ -29,9 +29,9 @@ from ...spec.deployment import Deployment
 from ...store.model import LAUNCHED
 from ..data.migrations import list_undone
 from ..data.users import RefusedError, Users
-from ..data.verifications import judge_verifications
 from ..leader.host import counted
 from ..leader.records import ClusterRecords
+from ..leader.verifications import judge_verifications
 from . import reach
 
 

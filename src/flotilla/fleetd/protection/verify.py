@@ -37,8 +37,8 @@ from ...store.files import FileError
 from ..data.standby_checks import Readiness
 from ..data.standby_verdict import judge_placement
 from ..data.users import Users
-from ..data.verifications import judge_trial
 from ..data.work import WorkError, read_current, run_together
+from ..leader.verifications import judge_trial
 from ..releases.admission import Admission
 from ..releases.clones import list_copies, remove_data
 from ..releases.observe import find_exit, observe

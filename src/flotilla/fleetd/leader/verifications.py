@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator
 from ...messages.protection import VERIFY, Operation, Protection, Trial
 from ...messages.verdict import Finding, Verdict
 from ...messages.volumes import BACKUP, STANDBY
-from ..leader.records import ClusterRecords
+from .records import ClusterRecords
 
 DAY, WEEK, MONTH = 86400.0, 7 * 86400.0, 30 * 86400.0
 
