@@ -680,8 +680,8 @@ argument_specs:
     options:
       times:
         description: >-
-          A systemd calendar event, such as V(weekly); in UTC unless it names a zone. Without it only C(flotilla verify)
-          does so.
+          A systemd calendar event, such as V(Sun 04:00); in UTC unless it names a zone. Without it the first backup is
+          verified, and then one each week, when the cluster has room. With V(never) only C(flotilla verify) does so.
         type: str
       check:
         description: >-
