@@ -22,7 +22,7 @@ from ...src.flotilla.common.unit.file import serialize
 from ...src.flotilla.deploy import operations
 from ...src.flotilla.deploy.application import Application
 from ...src.flotilla.deploy.apply import Options, Outcome, apply
-from ...src.flotilla.deploy.follow import Observer, Until
+from ...src.flotilla.deploy.follow import Observer
 from ...src.flotilla.deploy.sources import Sources
 from ...src.flotilla.messages.connections import AddressReport
 from ...src.flotilla.messages.errors import CtlError, UnreachableError
@@ -164,7 +164,7 @@ class ActionModule(ActionBase):
         options = Options(
             Policy(asked["timeout"], asked["monitor"], asked["rollback"], asked["new_volumes"], asked["adopt"]),
             dry_run=bool(self._task.check_mode),
-            wait=Until.END if asked["wait"] else Until.UP,
+            wait=asked["wait"],
             pull=asked["pull"],
             allow_downtime=asked["allow_downtime"],
             probe_image=str(template(variables.get("docker_probe_image", Options.probe_image))),

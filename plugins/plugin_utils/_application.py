@@ -17,7 +17,6 @@ from . import _package  # noqa: F401  # pylint: disable=unused-import
 from ...src.flotilla.client.applications import Cluster, Request
 from ...src.flotilla.deploy.apply import Options, Outcome
 from ...src.flotilla.deploy.data_operations import Deadline  # noqa: F401
-from ...src.flotilla.deploy.follow import Until
 from ...src.flotilla.messages.errors import CtlError, UnreachableError
 from ...src.flotilla.plan.validation import name_errors
 from ...src.flotilla.spec.request import Policy
@@ -109,5 +108,4 @@ class ApplicationAction(ClusterAction):
         if errors := name_errors(asked["application"]):
             raise CtlError("; ".join(errors))
         policy = Policy(timeout=asked["timeout"])
-        wait = Until.END if asked.get("wait", True) else Until.UP
-        return self.operate(cluster, asked, Options(policy, bool(self._task.check_mode), wait))
+        return self.operate(cluster, asked, Options(policy, bool(self._task.check_mode), asked.get("wait", True)))

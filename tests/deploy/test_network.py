@@ -18,9 +18,9 @@ from flotilla.common.network import (
     NetworkService,
     names_for,
 )
-from flotilla.deploy.follow import network_errors
 from flotilla.messages.machine_calls import ProbeFirewall
 from flotilla.messages.releases import CREATE, REMOVE, UPDATE
+from flotilla.plan.network_faults import network_errors
 
 WEB: dict[str, t.Any] = {"name": "web", "image": "example/web:1"}
 DB: dict[str, t.Any] = {"name": "db", "image": "postgres:17"}

@@ -546,7 +546,13 @@ def test_containers_that_answer_only_their_own_machine_are_a_problem(shop: Shop)
     network["b"] = replace(network["b"], endpoints=(Endpoint("198.18.2.2", "shop-web"),), reaches_containers=True)
     assert "containers of core-b do not answer core-a, although its tunnels do: have ufw" in shop.refused("network")
     shop.write(1, web="ports: ['8080:80']")
-    assert "The replicas are up, but the containers of core-b" in shop.refused("up")
+    for _again in range(2):
+        assert "is deployed, but has failed: the containers of core-b" in shop.refused("up")
+    assert (shop.cluster.history().latest.finding, "have ufw" in shop.notices()[0]) == ("failed", True)
+    assert "The replicas are up, but the containers of core-b" in shop.refused("restart")
+    network["a"] = replace(network["a"], links=())
+    shop.ok("up")
+    assert (shop.cluster.history().latest.finding, shop.notices()) == ("proved", [])
 
 
 def test_machines_that_are_known_to_be_cut_off_fail_a_deployment_only_as_a_majority(shop: Shop) -> None:
@@ -559,12 +565,12 @@ def test_machines_that_are_known_to_be_cut_off_fail_a_deployment_only_as_a_major
     network["a"] = replace(network["a"], endpoints=(Endpoint("198.18.1.2", "shop-web"),))
     network["c"] = replace(network["c"], links=(Link(machines[0].id, "core-a"),))
     shop.write(1, web="ports: ['8080:80']")
-    assert "The replicas are up, but core-c does not reach core-a" in shop.refused("up")
+    assert "is deployed, but has failed: core-c does not reach core-a" in shop.refused("up")
     cut_off(2)
     shop.up(1, web="ports: ['8081:80']")
     cut_off(1)
     shop.write(1, web="ports: ['8082:80']")
-    assert "The replicas are up, but core-c does not reach core-a" in shop.refused("up")
+    assert "is deployed, but has failed: core-c does not reach core-a" in shop.refused("up")
 
 
 def test_network_tells_why_a_name_does_not_answer(shop: Shop) -> None:

@@ -44,10 +44,27 @@ def test_up_and_rollback_end_with_the_verdict_and_detached_they_say_that_it_is_o
     assert shop.cluster.history().latest.verdict.has_failed
 
 
-def test_a_release_that_replaces_nothing_does_not_wait_and_is_watched_all_the_same(shop: Shop) -> None:
+def test_a_release_that_replaces_nothing_does_not_wait_and_is_not_taken_away_afterwards(shop: Shop) -> None:
     shop.write(1, monitor=600)
     status, said = run(shop, "up", "--format=json")
-    assert (status, json.loads(said)["verdict"]["finding"], shop.cluster.states()) == (0, "proved", ["monitoring"])
+    assert (status, json.loads(said)["verdict"]["evidence"]) == (0, "The replicas have come up")
+    assert (shop.cluster.states(), shop.cluster.history().active) == (["deployed"], None)
+
+
+@pytest.mark.parametrize(("flag", "finding"), [("--wait", "proved"), ("-d", "open")])
+def test_with_a_flag_a_release_that_replaces_nothing_gets_its_whole_watch(shop: Shop, flag: str, finding: str) -> None:
+    shop.write(1, monitor=20)
+    assert (run(shop, "up", flag)[0], shop.cluster.history().latest.finding) == (0, finding)
+    shop.cluster.until("deployed")
+    assert shop.cluster.history().latest.verdict.evidence == "The replicas have stayed up for 20 s"
+
+
+def test_a_first_release_on_a_silent_machine_is_not_proved(shop: Shop) -> None:
+    shop.cluster.health_errors = SILENT
+    shop.write(1, monitor=600)
+    for _again in range(2):
+        status, said = run(shop, "up", "--wait-timeout=10")
+        assert (status, "could not be observed" in said) == (1, True), said
 
 
 def test_a_new_service_is_awaited_until_it_listens_at_what_it_exposes(shop: Shop) -> None:

@@ -173,7 +173,7 @@ def test_a_broken_path_to_containers_is_told_and_cuts_no_machine_off(shop: Appli
         assert "containers of node-02 do not answer node-01, node-03" in shop.flotilla("network", fails=True)
         assert "connection timed out on node-01" in shop.flotilla("network", "web", "db", fails=True)
         said = shop.deploy({**services, "db": peer("new")}, on, fails=True)
-        assert "The replicas are up, but the containers of node-01 do not answer" in said
+        assert "is deployed, but has failed: the containers of node-01 do not answer" in said
         time.sleep(25)  # a probe, and the time for which a fault has to last
         assert lab.fleetctl("list-machines --no-legend --fields=state").split() == ["ready"] * 3
     assert shop.ask("web", "db:7000") == ["new"]

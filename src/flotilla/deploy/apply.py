@@ -36,7 +36,6 @@ from .build import Builder
 from .errors import RefusedError
 from .follow import (
     Observer,
-    Until,
     await_standby,
     check_unlocked,
     check_verdict,
@@ -55,7 +54,7 @@ class Options:
     """How to deploy.
 
     :ivar dry_run: whether to stop after the plan, with nothing pulled, built or stored
-    :ivar wait: when to return
+    :ivar wait: whether to return with the verdict, and not as soon as the replicas are up
     :ivar pull: missing, always or never for all services; "" for what each says
     :ivar allow_downtime: whether it succeeds although a replica that was waiting for its machine still does
     :ivar probe_image: an image with ``nc`` that machines have
@@ -69,7 +68,7 @@ class Options:
 
     policy: Policy = field(default_factory=Policy)
     dry_run: bool = False
-    wait: Until = Until.END
+    wait: bool = True
     pull: str = ""
     allow_downtime: bool = False
     probe_image: str = "flotilla/busybox:1"
@@ -269,7 +268,7 @@ class _Run:
             if latest and latest.has_failed and not latest.seen:
                 self._cluster.acknowledge(self._name, latest.number)
             active = state.application.active
-            if active and active.state == MONITORING and self._options.wait is not Until.UP:  # as after Ctrl-C
+            if active and active.state == MONITORING and self._options.wait:  # as after Ctrl-C
                 return follow(self._cluster, state.application, active.number, self._observer, self._options.wait)
             return None
         self._check_backups(deploy.deployment, plan)

@@ -12,21 +12,17 @@ import math
 import os
 import socket
 import time
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
-from enum import Enum
 
 from ..client.applications import Cluster
 from ..common import codec
-from ..common.network import BRIDGE, MESH, ApplicationNetwork
-from ..common.unit.faults import NETWORK
 from ..common.unit.standbys import await_standbys, find_standbys
-from ..messages.connections import Firewall
 from ..messages.errors import CtlError, RejectedError, UnreachableError
-from ..messages.machine_calls import ReportNetwork, decode_results
-from ..messages.machine_requests import MachineReport
+from ..messages.machine_calls import decode_results
 from ..messages.releases import DEPLOYED, MONITORING, Application, ReleaseStatus
 from ..messages.service_names import name_replicas
+from ..plan.network_faults import list_faults, list_suspects
 from ..plan.release import ReleasePlan
 from ..spec.request import REQUEST_MAX, ReleaseRequest
 from .errors import RefusedError, ReleaseFailedError, VerdictError
@@ -36,15 +32,6 @@ from .reachability import identify_firewalls
 PATIENCE = 60.0
 #: Seconds for which units may be down after their volumes have got snapshots.
 START_SECONDS = 300.0
-_NAMED = 5  # machines in one sentence
-
-
-class Until(Enum):
-    """How long a release is followed: until it is up, until it has a verdict, or to the end of its watch."""
-
-    UP = "up"
-    VERDICT = "verdict"
-    END = "end"
 
 
 class Observer:
@@ -124,38 +111,33 @@ def _news(cluster: Cluster, history: Application, status: ReleaseStatus, with_pr
 
 
 def until_ended(
-    cluster: Cluster, history: Application, number: int, observer: Observer, wait: Until
+    cluster: Cluster, history: Application, number: int, observer: Observer, wait: bool
 ) -> ReleaseStatus | None:
-    """Return a release's status once it has come so far or has failed; None if the application is gone."""
+    """Return a release's status once it has ended, or without ``wait`` is up; None if the application is gone."""
     while status := history.release(number):
         observer.progress(status)
-        is_enough = wait is Until.UP or (wait is Until.VERDICT and status.has_verdict)
-        if status.has_failed or status.state == DEPLOYED or (status.state == MONITORING and is_enough):
+        if status.has_failed or status.state == DEPLOYED or (status.state == MONITORING and not wait):
             return status
-        history = _news(cluster, history, status, observer.wants_progress or status.state == MONITORING)
+        history = _news(cluster, history, status, observer.wants_progress)
     if history.releases:
         raise CtlError(f"release {number} of {history.name} was replaced by a newer one: see 'flotilla history'")
     return None
 
 
-def follow(
-    cluster: Cluster, history: Application, number: int, observer: Observer, wait: Until
-) -> ReleaseStatus | None:
+def follow(cluster: Cluster, history: Application, number: int, observer: Observer, wait: bool) -> ReleaseStatus | None:
     """Follow a release as :func:`until_ended` does, and then until all machines lead to what runs.
 
-    Raises ReleaseFailedError if it has failed, and CtlError if a machine does not.
+    Raises ReleaseFailedError if it has failed.
     """
     status = until_ended(cluster, history, number, observer, wait)
+    if status and status.state != DEPLOYED:  # else the leader has waited for them
+        with contextlib.suppress(CtlError):  # the release's state is what the user has to be told
+            cluster.network(history.name)
     if status and status.has_failed:
         # at worst the cluster keeps a notice about what the user is told now
         with contextlib.suppress(CtlError):
             cluster.acknowledge(history.name, number)
-        # the release's failure is what the user has to be told
-        with contextlib.suppress(CtlError):
-            await_network(cluster, history.name)
         raise ReleaseFailedError(history.name, status)
-    if status and not status.needs_attention:  # else check_verdict has more to tell
-        await_network(cluster, history.name)
     return status
 
 
@@ -165,64 +147,12 @@ def check_verdict(application: str, status: ReleaseStatus | None) -> None:
         raise VerdictError(application, status)
 
 
-def network_errors(application: str, network: ApplicationNetwork, reports: Sequence[MachineReport]) -> Iterator[str]:
-    """Yield why machines do not lead to an application's replicas. One that does not answer is no fault of it."""
-    hosting = _find_hosting(network, reports)
-    for report in reports:
-        own = report.get(ReportNetwork)
-        if network.routes or report.machine in hosting:
-            links = (link.problem for link in own.links if not link.mtu and link.machine in hosting)
-            yield from (
-                f"{report.name} {text}" for text in (*own.errors, *own.route_errors.get(application, ()), *links)
-            )
-
-
-def find_unreached(reports: Sequence[MachineReport]) -> dict[str, list[str]]:
-    """Map the id of each machine whose containers answer only itself to the names of the machines that they do not."""
-    answering = {one.machine for one in reports if one.get(ReportNetwork).reaches_containers}
-    found: dict[str, list[str]] = {}
-    for report in reports:
-        for link in report.get(ReportNetwork).links:
-            if link.reaches_containers is False and link.machine in answering:
-                found.setdefault(link.machine, []).append(report.name)
-    return found
-
-
-def explain_unreached(cluster: Cluster, reports: Sequence[MachineReport], machines: Collection[str]) -> list[str]:
-    """Return a sentence for each machine with one of these ids whose tunnels answer, but not its containers."""
-    unreached = {machine: names for machine, names in find_unreached(reports).items() if machine in machines}
-    firewalls = identify_firewalls(cluster, list(unreached)[:_NAMED])
-    sentences = []
-    for report in (one for one in reports if one.machine in unreached):
-        names, firewall = unreached[report.machine], firewalls.get(report.machine, Firewall()).name
-        sources = ", ".join(names) if len(names) <= _NAMED else f"{len(names)} machines"
-        sentences.append(
-            f"the containers of {report.name} do not answer {sources}, although its tunnels do: have"
-            f" {firewall or 'its firewall'} forward all packets from {MESH} and {BRIDGE}, and look at 'ip rule' there"
-        )
-    return sentences
-
-
-def _find_hosting(network: ApplicationNetwork, reports: Sequence[MachineReport]) -> set[str]:
-    """Return the ids of the machines that have containers of these services."""
-    services = {service.name for service in network.services}
-    return {one.machine for one in reports if any(own.service in services for own in one.get(ReportNetwork).endpoints)}
-
-
 def await_network(cluster: Cluster, application: str) -> None:
     """Return when the names and routes of all machines lead to the replicas that are up now. Raises CtlError."""
     state, reports = cluster.network(application)
-    # a few machines that are known to be cut off count like dead ones
-    cut_off = {one.id for one in state.machines if NETWORK in one.faults}
-    reports = [one for one in reports if one.machine not in cut_off or 2 * len(cut_off) > len(state.machines)]
-    errors, hosting = (
-        list(network_errors(application, state.own_network, reports)),
-        _find_hosting(state.own_network, reports),
-    )
-    if state.own_network.routes or len(hosting) > 1:  # else no other machine needs them
-        errors += explain_unreached(cluster, reports, hosting)
-    if errors:
-        raise CtlError(f"The replicas are up, but {'; '.join(errors[:3])}")
+    firewalls = identify_firewalls(cluster, list_suspects(reports))
+    if faults := list_faults(application, state.own_network, state.machines, reports, firewalls):
+        raise CtlError(f"The replicas are up, but {'; '.join(faults[:3])}")
 
 
 def await_standby(cluster: Cluster, application: str, note: Callable[[str], None], seconds: float = math.inf) -> None:

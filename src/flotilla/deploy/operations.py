@@ -22,7 +22,6 @@ from .apply import Options, Outcome
 from .errors import RefusedError, ReleaseFailedError
 from .follow import (
     Observer,
-    Until,
     await_network,
     await_standby,
     check_unlocked,
@@ -73,7 +72,7 @@ def remove(
     """Remove an application's units, files and history, and of its volumes these on each machine. Raises CtlError."""
     going = {machine: tuple(names) for machine, names in (volumes or {}).items()}
     request = replace(options.make_request(state), remove=True, remove_volumes=going)
-    return _carry_out(cluster, state, request, replace(options, wait=Until.END), observer)
+    return _carry_out(cluster, state, request, replace(options, wait=True), observer)
 
 
 def scale(
@@ -129,7 +128,7 @@ def roll_back(cluster: Cluster, state: ClusterState, number: int, options: Optio
         if questions := warn_of_migrations(state, holder.number - 1):
             observer.confirm(questions)
         history = cluster.cancel(state.application.name, holder.number, options.author or local_author())
-        status = until_ended(cluster, history, holder.number, observer, wait=Until.UP)
+        status = until_ended(cluster, history, holder.number, observer, wait=False)
         if status and status.state in (DEPLOYED, MONITORING):
             raise RefusedError([f"release {holder.number} has come up meanwhile: run this again to roll it back"])
         if status and status.state != ROLLED_BACK:

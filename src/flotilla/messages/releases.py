@@ -198,12 +198,13 @@ class ReleaseStatus:
     :ivar rollback_to: the number of the release that a person has rolled back to with this one, or 0
     :ivar changes: empty if it only waits for units that were not up
     :ivar monitor: seconds for which it is watched once it is up
+    :ivar ends_early: whether that watch ends as soon as its replicas, which are all new, are seen to work
     :ivar migrations: services that run once and were started by it
     :ivar way_back: how to get the data from before those, in words; "" if no copy was kept
     :ivar message: why it failed
     :ivar logs: the last lines of the unit that failed
     :ivar seen: whether a client has reported its failure to a person; until then the cluster has a notice
-    :ivar verdict: without evidence while it is open; one that replaces nothing may get it before its watch ends
+    :ivar verdict: without evidence while it is open
     :ivar unobserved: whether the verdict is unknown because replicas could not be observed at the end of the watch
     :ivar answered: the keys of the addresses that answered before it; None until they were tried
     :ivar addresses: what its addresses did when it was judged
@@ -229,6 +230,7 @@ class ReleaseStatus:
     answered: tuple[str, ...] | None = None
     addresses: tuple[AddressReport, ...] = ()
     way_back: str = ""
+    ends_early: bool = False
 
     def __post_init__(self) -> None:
         """Derive the verdict of a release that has not stayed up, and of one that protocol 2 has stored without any."""

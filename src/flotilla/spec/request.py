@@ -26,6 +26,7 @@ class Policy:
     :ivar rollback: whether a release that fails is rolled back
     :ivar new_volumes: whether services may begin without data that they have had, or that absent machines may have
     :ivar adopt: whether to take the application over from docker compose on one of the machines
+    :ivar ends_early: whether the watch of a release that replaces nothing ends once its replicas are seen to work
     """
 
     timeout: int = 300
@@ -33,6 +34,7 @@ class Policy:
     rollback: bool = True
     new_volumes: bool = False
     adopt: bool = False
+    ends_early: bool = False
 
 
 @dataclass(frozen=True)

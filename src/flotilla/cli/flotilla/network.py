@@ -13,8 +13,7 @@ from ipaddress import IPv4Network
 from ...client.applications import Cluster
 from ...client.session import err
 from ...common.network import BRIDGE, READY, RESOLVER_PORT, STARTING, UNHEALTHY, NetworkService, names_for
-from ...deploy.follow import explain_unreached, find_unreached
-from ...deploy.reachability import connect
+from ...deploy.reachability import connect, identify_firewalls
 from ...messages.connections import ANSWERED, FAILED, REFUSED, UNRESOLVED, Attempt, Result
 from ...messages.errors import UsageError
 from ...messages.machine_calls import ListPorts, ReportNetwork
@@ -22,6 +21,7 @@ from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.releases import ClusterState
 from ...messages.service_names import short_name
 from ...plan.addresses import SAMPLE
+from ...plan.network_faults import explain_unreached, find_unreached, list_suspects
 from ..fleetctl.table import render, to_json
 from .context import Context
 
@@ -213,7 +213,8 @@ def _show_machines(context: Context) -> int:
         *(list(link.values()) for link in links),
         *alone,
     ]
-    found = [*problems(reports), *explain_unreached(context.cluster, reports, unreached)]
+    firewalls = identify_firewalls(context.cluster, list_suspects(reports))
+    found = [*problems(reports), *explain_unreached(reports, unreached, firewalls)]
     _print(context, {"links": links, "problems": found}, rows)
     for text in () if context.as_json else found:
         err(text)

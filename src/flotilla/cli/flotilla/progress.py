@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 
 from ...client.session import err, tell
 from ...deploy.apply import Options
-from ...deploy.follow import Observer, Until
+from ...deploy.follow import Observer
 from ...messages.releases import DEPLOYING, MONITORING, REMOVE, ROLLING_BACK, Change, ReleaseStatus, ServiceProgress
 from ...messages.service_names import short_name
 from ...plan.release import ReleasePlan
@@ -112,7 +112,5 @@ class Progress(Messages):
             self._state = status.state
             if status.state == ROLLING_BACK:
                 tell(f"Rolling back: {status.message}")
-            elif status.state == MONITORING and self._options.wait is not Until.UP:
-                release = self._plan.release
-                is_whole = self._options.wait is Until.END or release.replaced or not release.created
-                tell(f"Watching the new replicas for {'' if is_whole else 'up to '}{status.monitor} s")
+            elif status.state == MONITORING and self._options.wait:
+                tell(f"Watching the new replicas for {'up to ' if status.ends_early else ''}{status.monitor} s")

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from functools import partial
 
 from ...client.session import err, out
@@ -15,7 +15,7 @@ from ...deploy import operations
 from ...deploy.application import Application
 from ...deploy.apply import Options, Outcome, apply
 from ...deploy.build import stream_build
-from ...deploy.follow import Observer, Until
+from ...deploy.follow import Observer
 from ...deploy.images import found_on, is_pinned
 from ...messages.errors import CtlError, UsageError
 from ...messages.machine_calls import InspectImages, PullImages
@@ -30,20 +30,15 @@ from .context import Context, confirm
 from .progress import Messages, Progress
 
 
-def read_wait(context: Context) -> Until:
-    """Return how long the flags ask to follow a release. ``--wait`` wins over ``-d``, as with docker compose."""
-    if getattr(context.arguments, "wait", False):
-        return Until.END
-    return Until.UP if getattr(context.arguments, "detach", False) else Until.VERDICT
-
-
-def _options(context: Context) -> Options:
-    return Options(dry_run=context.arguments.dry_run, wait=read_wait(context))
+def read_options(context: Context) -> Options:
+    """Return what all commands that make a release are asked. ``--wait`` wins over ``-d``, as with docker compose."""
+    dry_run, wait, detach = (getattr(context.arguments, flag, False) for flag in ("dry_run", "wait", "detach"))
+    return Options(Policy(ends_early=not (wait or detach)), dry_run, wait=wait or not detach)
 
 
 def _release(context: Context, run: Callable[[Observer], Outcome]) -> Outcome:
     """Run a command that may make a release, with the output that the flags ask for."""
-    name, options, ask = context.name, _options(context), partial(confirm, context)
+    name, options, ask = context.name, read_options(context), partial(confirm, context)
     try:
         outcome = run(Messages(ask) if context.as_json else Progress(name, options, ask))
     except KeyboardInterrupt:
@@ -94,9 +89,8 @@ def describe_outcome(name: str, outcome: Outcome) -> str:
         sentences = [f"{title} is {'deployed' if stopped else 'up'}."]
     if stopped:
         sentences.append(f"Stopped until 'flotilla start': {stopped}.")
-    if not status.has_verdict:
-        sentences.append("Its verdict is open.")
     if status.state == MONITORING:
+        sentences.append("Its verdict is open.")
         sentences.append(f"The cluster watches it for {status.monitor} s more, and rolls it back if a replica fails.")
     return " ".join(sentences)
 
@@ -113,18 +107,18 @@ def _read_clone(context: Context) -> Clone | None:
 
 
 def up_command(context: Context) -> int:
-    given, default = context.arguments, Policy()
-    policy = Policy(
-        timeout=given.wait_timeout or default.timeout,
-        monitor=default.monitor if given.monitor is None else given.monitor,
+    given, common = context.arguments, read_options(context)
+    policy = replace(
+        common.policy,
+        timeout=given.wait_timeout or Policy.timeout,
+        monitor=Policy.monitor if given.monitor is None else given.monitor,
         rollback=not given.no_rollback,
         new_volumes=given.new_volumes,
         adopt=given.adopt,
     )
-    options = Options(
-        policy,
-        dry_run=given.dry_run,
-        wait=read_wait(context),
+    options = replace(
+        common,
+        policy=policy,
         pull=given.pull,
         rebuild=given.build,
         allow_downtime=given.allow_downtime,
@@ -156,7 +150,9 @@ def down_command(context: Context) -> int:
     volumes = operations.volumes_of(context.cluster, state) if takes_volumes else {}
     if volumes:
         _confirm(context, volumes)
-    _release(context, lambda observer: operations.remove(context.cluster, state, _options(context), observer, volumes))
+    _release(
+        context, lambda observer: operations.remove(context.cluster, state, read_options(context), observer, volumes)
+    )
     if not (context.as_json or context.arguments.dry_run):
         kept = "; its volumes stay" if state.release.volumes and not takes_volumes else ""
         out(
@@ -173,7 +169,7 @@ def rollback_command(context: Context) -> int:
         raise UsageError("releases are counted from 1: choose one from 'flotilla history', or give no number")
     _release(
         context,
-        lambda observer: operations.roll_back(cluster, state, given.number or 0, _options(context), observer),
+        lambda observer: operations.roll_back(cluster, state, given.number or 0, read_options(context), observer),
     )
     return 0
 
@@ -185,7 +181,8 @@ def scale_command(context: Context) -> int:
             raise UsageError(f"the number of replicas of {name} is {number!r}: give SERVICE=N, such as web=3")
     counts = {context.services([name])[0]: int(number) for name, number in pairs}
     _release(
-        context, lambda observer: operations.scale(context.cluster, context.state, counts, _options(context), observer)
+        context,
+        lambda observer: operations.scale(context.cluster, context.state, counts, read_options(context), observer),
     )
     return 0
 

@@ -24,7 +24,7 @@ from ...messages.secrets import SECRET_NAME, SecretChange
 from ...plan.secrets import explain_generated_backup_password
 from .context import Context, confirm
 from .progress import Progress
-from .releases import describe_outcome, read_wait
+from .releases import describe_outcome, read_options
 from .show import format_minute, print_records
 
 
@@ -91,7 +91,7 @@ def _read_change(context: Context) -> SecretChange:
 
 
 def set_command(context: Context) -> int:
-    change, options = _read_change(context), Options(wait=read_wait(context))
+    change, options = _read_change(context), read_options(context)
     if not all(one.encode(errors="replace").decode() == one for one in change.values.values()):
         raise CtlError("a value is not UTF-8 text: encode it with base64")
     after, outcome = operations.change_secrets(

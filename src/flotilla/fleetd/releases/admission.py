@@ -167,6 +167,7 @@ class Admission:
             commit=request.commit,
             rollback_to=plan.rollback_to,
             changes=plan.changes,
+            ends_early=request.policy.ends_early,
         )
         return await self._store.add_release(view, plan.release, status, plan.volumes, plan.clone, clearance.guards)
 

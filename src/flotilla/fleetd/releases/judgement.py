@@ -27,12 +27,14 @@ class Evidence:
     :ivar seconds: for which the replicas were watched
     :ivar unobserved: replicas of which it is not known how they do
     :ivar doubts: what speaks against the release, and may be meant so
+    :ivar faults: why machines do not lead to its replicas
     :ivar lost: those of ``addresses`` that answered before the release, and do not now
     """
 
     seconds: int = 0
     unobserved: Sequence[str] = ()
     doubts: Sequence[str] = ()
+    faults: Sequence[str] = ()
     addresses: Sequence[AddressReport] = ()
     lost: Sequence[AddressReport] = ()
 
@@ -44,8 +46,8 @@ def _join(sentences: Sequence[str]) -> str:
 
 def judge(evidence: Evidence, now: float) -> Verdict:
     """Return the verdict. An address that has never answered fails no release, as it may be closed on purpose."""
-    if evidence.lost:
-        text = _join([f"{one.message}, and did before the release" for one in evidence.lost])
+    if evidence.faults or evidence.lost:
+        text = _join([*evidence.faults, *(f"{one.message}, and did before the release" for one in evidence.lost)])
         return Verdict(Finding.FAILED, f"{text}: mend that and deploy again, or run 'flotilla rollback'", now)
     if evidence.unobserved:
         text = f"{_join(evidence.unobserved)}: see 'flotilla status', and deploy again to have it judged"

@@ -249,7 +249,7 @@ class Phase:
 
     async def _monitor(self, release: Release) -> None:
         watch = self._make_watch(release)
-        failure = await watch.run(lambda evidence: self._update(**self._judge(release, evidence)))
+        failure = await watch.run()
         if watch.failures and not failure:
             # a replica that keeps failing rests for up to half a minute before each start, and may be resting now
             units = [unit for unit in release.units if unit.name in watch.failures and unit.state == LAUNCHED]
@@ -257,15 +257,6 @@ class Phase:
         if failure:
             return await self._fail(release, failure)
         return await self._succeed(release, await watch.gather())
-
-    def _judge(self, release: Release, evidence: Evidence) -> dict[str, Any]:
-        """Return the fields of the release's status that hold its verdict."""
-        verdict = judge(evidence, time.time())
-        return {
-            "verdict": replace(verdict, evidence=self._prepare_text(verdict.evidence, release)),
-            "unobserved": bool(evidence.unobserved) and not verdict.has_failed,
-            "addresses": tuple(evidence.addresses),
-        }
 
     async def _roll_back(self, release: Release) -> None:
         records = self._leader.records
@@ -289,7 +280,10 @@ class Phase:
             left = await takeover.finish(self._worker, release.takeover)
             evidence = replace(evidence, doubts=(*evidence.doubts, *left))
         removals = (e.op_delete(self._store.keys.file(name)) for name in release.remove_files)
-        await self._end(DEPLOYED, removals, **self._judge(release, evidence))
+        verdict = judge(evidence, time.time())
+        verdict = replace(verdict, evidence=self._prepare_text(verdict.evidence, release))
+        unobserved = bool(evidence.unobserved) and not verdict.has_failed
+        await self._end(DEPLOYED, removals, verdict=verdict, unobserved=unobserved, addresses=tuple(evidence.addresses))
 
     async def _remove_volumes(self, release: Release) -> list[str]:
         """Remove the volumes that go with an application, and return why some are left."""

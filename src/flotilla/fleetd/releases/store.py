@@ -185,6 +185,7 @@ class ReleaseStore:
         await self._check_files(release, is_rollback=bool(status.rollback_to))
         await record_volumes(self.etcd, self.keys, volumes[_VOLUMES_AT_ONCE:])
         release = history.with_inherited_watch(release, application, view.state.release)
+        status = replace(status, ends_early=status.ends_early and not (release.replaced or release.takeover))
         new = history.with_new_release(application, replace(status, created=int(time.time()), monitor=release.monitor))
         had = {one.service: application.since.get(one.service, 0) for one in view.state.own_units}
         since = {one.service: had.get(one.service, new.releases[-1].created) for one in release.units}

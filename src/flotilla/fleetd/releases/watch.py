@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import asyncio
-import math
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable
@@ -14,12 +13,13 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ...common.unit.actions import Failure
+from ...messages.connections import Firewall
 from ...messages.figures import ReadFigures
 from ...messages.machine_calls import Connect, IdentifyFirewall, ListPorts, ListUnhealthyUnits, ReportNetwork
 from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.releases import Application, Release, ReleaseStatus, StoredUnit
 from ...messages.service_names import name_replica, short_name
-from ...plan.addresses import SAMPLE
+from ...plan import network_faults
 from ...plan.reachability import AddressTrial
 from ...runtime.link import Link, MachineCall
 from ...runtime.tasks import cancel_and_wait
@@ -35,7 +35,7 @@ NEW_REPLICA_FAILURES = 5
 GATHER = 0.02  # seconds in which changes that come together are judged together
 ANSWERS_SECONDS = 3.0  # between two looks at the answers of a release that is monitored
 ASK_SECONDS = 1.0  # between two questions to machines about replicas that have yet to show something
-#: Seconds for which an address that answered before a release is tried again, as a cold start may fail requests.
+#: Seconds for which the network and the addresses are tried again, as a cold start may fail requests.
 ADDRESS_SECONDS = 10.0
 
 AskMachines = Callable[[Iterable[str], MachineRequest], Awaitable[dict[str, MachineReport]]]
@@ -75,7 +75,7 @@ class Watch:
     def _list_units(self) -> list[StoredUnit]:
         return [unit for unit in stored_units(self._leader.records, {self._name}) if unit.application == self._name]
 
-    # addresses
+    # the network and the addresses
 
     async def _try(self, trial: AddressTrial) -> None:
         asked = MachineRequest.of(Connect(tuple(trial.attempts)))
@@ -91,45 +91,48 @@ class Watch:
         tried = zip(trial.addresses, trial.conclude({}), strict=True)
         return tuple(judgement.format_key(address.route) for address, report in tried if report.answers)
 
-    async def _add_addresses(self, evidence: Evidence, seconds: float) -> Evidence:
-        """Return evidence with a trial of the addresses. One that is lost is tried again for so many seconds."""
-        if not (trial := self._plan_trial(self._release)).addresses:
-            return evidence
-        involved = {attempt.machine for attempt in trial.attempts}
-        involved.update(machine.id for address in trial.addresses for machine in address.machines[:SAMPLE])
-        await self._ask(involved, MachineRequest.of(ReportNetwork()))  # they answer when they lead to what runs
-        end = time.monotonic() + seconds
+    async def _identify_firewalls(self, machines: Iterable[str]) -> dict[str, Firewall]:
+        reports = await self._ask(machines, MachineRequest.of(IdentifyFirewall()))
+        return {machine: report.get(IdentifyFirewall) for machine, report in reports.items() if not report.failure}
+
+    async def _list_network_faults(self) -> list[str]:
+        """Return why machines do not lead to the replicas. They answer once they have applied what etcd holds."""
+        machines = cluster_machines(self._leader.records, {})
+        answers = await self._ask([machine.id for machine in machines], MachineRequest.of(ReportNetwork()))
+        reports = [replace(answers[machine.id], machine=machine.id, name=machine.name) for machine in machines]
+        firewalls = await self._identify_firewalls(network_faults.list_suspects(reports))
+        return network_faults.list_faults(self._name, self._release.network, machines, reports, firewalls)
+
+    async def gather(self) -> Evidence:
+        """Return all evidence, with that of :meth:`run` if that has ended."""
+        end = time.monotonic() + ADDRESS_SECONDS
         while True:
-            await self._try(trial)
+            faults = await self._list_network_faults()
+            await self._try(trial := self._plan_trial(self._release))
             tried = list(zip(trial.addresses, trial.conclude({}), strict=True))
             lost = judgement.find_lost(self._list_units(), tried, self._status.answered or ())
-            if not lost or time.monotonic() >= end:
+            if not (faults or lost) or time.monotonic() >= end:
                 break
             await asyncio.sleep(ANSWERS_SECONDS)
-        reports = await self._ask(trial.list_suspect_machines(), MachineRequest.of(IdentifyFirewall()))
-        firewalls = {machine: report.get(IdentifyFirewall) for machine, report in reports.items() if not report.failure}
-        return replace(evidence, addresses=trial.conclude(firewalls), lost=lost)
-
-    async def gather(self, seconds: float = ADDRESS_SECONDS) -> Evidence:
-        """Return all evidence, with that of :meth:`run` if that has ended."""
+        addresses = trial.conclude(await self._identify_firewalls(trial.list_suspect_machines()))
         unplaced = [
             f"{name_replica(self._name, unit.name)} has no machine to run on: {unit.reason}"
             for unit in self._list_units()
             if unit.unplaced and unit.state == LAUNCHED
         ]
-        evidence = replace(self._evidence, doubts=(*unplaced, *self._evidence.doubts))
-        return await self._add_addresses(evidence, seconds)
+        doubts = (*unplaced, *self._evidence.doubts)
+        return replace(self._evidence, doubts=doubts, faults=faults, addresses=addresses, lost=lost)
 
     # replicas
 
-    async def run(self, on_early_evidence: Callable[[Evidence], Awaitable[None]]) -> Failure | None:
+    async def run(self) -> Failure | None:
         """Watch the changed replicas until none has failed for ``release.monitor`` seconds, and each was seen well.
 
-        :param on_early_evidence: is called before that if the release replaces nothing, and nothing speaks against it
+        A watch that ends early does so once they listen at what they expose, unless one has ever failed.
         """
         answers = asyncio.create_task(self._watch_answers())
         try:
-            return await self._watch_replicas(answers, on_early_evidence)
+            return await self._watch_replicas(answers)
         finally:
             await cancel_and_wait(answers)
 
@@ -167,22 +170,21 @@ class Watch:
                 return describe_late_failure(self._name, state.name, state.machine, what)
         return find_exit(records, launched & {*self._release.were_running})
 
-    async def _watch_replicas(
-        self, answers: asyncio.Task[Failure], on_early_evidence: Callable[[Evidence], Awaitable[None]]
-    ) -> Failure | None:
+    async def _watch_replicas(self, answers: asyncio.Task[Failure]) -> Failure | None:
         release, detector = self._release, FailureDetector(self._leader.records.states.values())
-        end, counted = time.monotonic() + release.monitor, 0
-        early_at = math.inf if release.replaced or release.takeover else 0.0
+        end, seconds, counted = time.monotonic() + release.monitor, release.monitor, 0
         unconfirmed = dict.fromkeys(self._allowed, "")
         while True:
             if failure := self._count_failures(detector) or (answers.result() if answers.done() else None):
                 return failure
             if self.failures.total() > counted:
-                end, counted, early_at = time.monotonic() + release.monitor, self.failures.total(), math.inf
+                end, seconds, counted = time.monotonic() + release.monitor, release.monitor, self.failures.total()
                 unconfirmed = dict.fromkeys(self._allowed, "")
-            if early_at <= time.monotonic() < end:
-                is_settled = await self._judge_early(on_early_evidence)
-                early_at = math.inf if is_settled else time.monotonic() + ASK_SECONDS
+            if time.monotonic() < end and self._may_end_early():
+                if await self._list_not_listening():
+                    await asyncio.sleep(ASK_SECONDS)
+                else:
+                    end, seconds = time.monotonic(), 0
             elif time.monotonic() < end:
                 await await_change(self._leader, min(end, time.monotonic() + ANSWERS_SECONDS / 4))
             elif isinstance(found := await self._confirm(unconfirmed), Failure):
@@ -192,18 +194,12 @@ class Watch:
                 await asyncio.sleep(ASK_SECONDS)
             else:
                 unobserved = list(dict.fromkeys(found.values()))
-                self._evidence = Evidence(release.monitor, unobserved, await self._list_not_listening())
+                self._evidence = Evidence(seconds, unobserved, await self._list_not_listening())
                 return None
 
-    async def _judge_early(self, on_early_evidence: Callable[[Evidence], Awaitable[None]]) -> bool:
-        """Hand over the evidence on new replicas unless it needs the whole watch. Returns False to be called again."""
-        if any(state.crashes for state in self._leader.records.states.values() if state.name in self._allowed):
-            return True
-        if await self._list_not_listening():
-            return False
-        if not (evidence := await self.gather(0)).lost:
-            await on_early_evidence(evidence)
-        return True
+    def _may_end_early(self) -> bool:
+        states = (state for state in self._leader.records.states.values() if state.name in self._allowed)
+        return self._status.ends_early and not self.failures and not any(state.crashes for state in states)
 
     def _list_machines(self, names: Collection[str]) -> set[str]:
         return {machine for machine, name in self._leader.records.states if name in names}
