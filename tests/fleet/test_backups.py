@@ -19,6 +19,7 @@ from flotilla.fleetd.host.systemd import ActiveState
 from flotilla.fleetd.protection.requests import Requests
 from flotilla.messages.protection import Backup, OperationRequest, SavedVolume
 from flotilla.messages.verdict import Finding, Verdict
+from flotilla.messages.volumes import MoveRequest
 
 WEB, SITE, READER, JOB = "shop-web@1.service", "shop-site@1.service", "shop-reader@1.service", "shop-job.service"
 FREEZE, SAVE = ("a", "freeze-volumes", False), ("a", "save-volumes", False)
@@ -164,3 +165,15 @@ def test_a_backup_of_protocol_2_has_no_verdict_and_no_doubt() -> None:
     volume = '{"name": "shop_data", "machine": "m", "id": "1", "size": 4096, "snapshot": "0123abcd"}'
     backup = codec.decode(Backup, json.loads(f'{{"time": 1.5, "method": "stop", "volumes": [{volume}], "number": 1}}'))
     assert (backup.verdict, backup.volumes[0].doubt, backup.describe()["method"]) == (None, "", "stop")
+
+
+def test_a_volume_does_not_enter_the_pool_during_its_move(saved: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster, answer = saved.cluster, saved.cluster._pretend
+    entering = {"shop_data": True}
+    monkeypatch.setattr(
+        cluster, "_pretend", lambda at, call: entering if call.name == "prepare-freeze" else answer(at, call)
+    )
+    cluster.held.add(("a", "serve", False))
+    cluster.run(cluster.api.volumes.move(MoveRequest("shop_data", "a" * 32)))
+    cluster.tasks.clear()
+    assert ("is moving" in saved.refused("backup"), FREEZE in cluster.tasks, list_down(saved)) == (True, False, set())

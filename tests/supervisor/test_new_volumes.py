@@ -35,7 +35,7 @@ async def test_only_new_plain_volumes_are_moved_and_a_failure_stops_nothing(monk
         pass
     etcd.prefix.assert_called_once_with("/file/shop/Backup", keys_only=True)
     moved = [("shop", "id", "", "shop_new:/new:nocopy", "shop_site")] if has_backups else []
-    assert [one.args[2:] for one in run.call_args_list] == moved
+    assert [one.args[3:] for one in run.call_args_list] == moved
 
 
 @pytest.mark.root

@@ -189,7 +189,7 @@ def _save_files(
     """
     replaced = {name: [pattern for one in dumps if one.volume == name for pattern in one.patterns] for name in folders}
     without = [f"{restic.format_path(name)}/{pattern}" for name in folders for pattern in replaced[name]]
-    begun = math.inf
+    begun, snapshot, changed = math.inf, "", dict[str, list[str]]()
     for _reading in range(READINGS):
         since = changed_files.begin_watching(folders[name] for name in live)
         begun, snapshot = min(begun, since), repository.save_files(folders, token, without)

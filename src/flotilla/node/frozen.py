@@ -67,7 +67,7 @@ def _remove_tree(folder: Path) -> None:
 def _enter_pool(application: str, pooled: Sequence[Storage], entering: Sequence[Storage], final: bool) -> bool:
     """Copy volumes into the pool, and return whether that has worked. If not, nothing of the copies is left."""
     call = EnterPool(application, dict.fromkeys((one.name for one in (*pooled, *entering)), 0), final)
-    with contextlib.suppress(CtlError):  # they are copied elsewhere instead
+    with contextlib.suppress(CtlError, OSError):  # they are copied elsewhere instead
         if final or pool.can_take(sum(one.size() for one in entering)):
             snapshot_tasks.enter_pool(call)
             return True

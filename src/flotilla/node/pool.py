@@ -149,7 +149,7 @@ def can_take(size: int) -> bool:
     """Return whether so many bytes fit into the pool, which is made if need be. Not every kernel can have one."""
     try:
         mount(create=True)
-    except CtlError:
+    except (CtlError, OSError):
         return False
     return not os.statvfs(POOL).f_flag & os.ST_RDONLY and measure_room(POOL) >= size
 

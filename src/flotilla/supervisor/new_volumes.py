@@ -62,11 +62,13 @@ class NewVolumes:
             async with asyncio.timeout(READ_SECONDS):
                 return bool((await self._registry.etcd().prefix(prefix, keys_only=True)).kvs)
         except (e.EtcdError, TimeoutError) as error:
-            log.warning("new volumes of %s stay outside the pool: %s", application, error or "etcd does not answer")
+            log.warning(
+                "new volumes of %s stay outside the pool: %s", application, str(error) or "etcd does not answer"
+            )
             return False
 
     async def _move(self, spec: ReplicaSpec, image: str, mounts: Iterable[Mount]) -> None:
-        arguments = spec.application, image, spec.config.user or "", *map(_describe, mounts)
+        arguments = "--", spec.application, image, spec.config.user or "", *map(_describe, mounts)
         try:
             await host.run_outside(installed().node, "pool-new-volumes", *arguments)
         except OSError as error:  # they are of use where they are, and backups copy them

@@ -137,6 +137,10 @@ async def _pause(run: Run, calls: Mapping[str, SaveVolumes], method: str) -> dic
 
 async def _freeze(run: Run, calls: Mapping[str, SaveVolumes], prepared: Mapping[str, Mapping[str, bool]]) -> bool:
     """Have the machines take their snapshots and last copies, and return whether these have all data."""
+    for machine, name in ((one, name) for one, own in prepared.items() for name in own if own[name]):
+        # the move would serve a folder that is being replaced
+        if (record := run.records.volumes.get((machine, name))) and record.move:
+            raise WorkError(f"{name} is moving: back it up again after that")
     writers = {one: [unit for own in call.volumes for unit in _list_writers(run, own)] for one, call in calls.items()}
     left: list[str] = []
     for step in [list(calls)] if run.operation.stopped else order_machines(run.deployment, writers):
