@@ -114,7 +114,7 @@ def test_volumes_go_although_the_client_has_left(shop: Shop, monkeypatch: pytest
     assert shop.cluster.volumes["b"] == {"other"}
 
 
-def test_an_application_stays_listed_until_its_volumes_are_gone(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+def fail_to_remove_volumes(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(letter: str, call, report, usual=shop.cluster._answer):
         return (
             replace(report, errors=("it is busy",)) if isinstance(call, RemoveVolume) else usual(letter, call, report)
@@ -125,8 +125,20 @@ def test_an_application_stays_listed_until_its_volumes_are_gone(shop: Shop, monk
     with monkeypatch.context() as patch:
         patch.setattr(shop.cluster, "_answer", refuse)
         assert "volumes are left: core-b: it is busy" in shop.refused("down", "-v", "--yes")
+
+
+def test_an_application_stays_listed_until_its_volumes_are_gone(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    fail_to_remove_volumes(shop, monkeypatch)
     shop.ok("down", "-v", "--yes")
     assert (shop.cluster.states(), shop.cluster.volumes["b"]) == ([], set())
+
+
+def test_no_rollback_repeats_a_removal_that_has_left_volumes(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    fail_to_remove_volumes(shop, monkeypatch)
+    shop.up(1, DB)
+    status, said = shop("rollback", "2")
+    assert (shop.cluster.volumes["b"], shop.runs(1)) == ({"shop_data"}, True)
+    assert (status, "release 2 was to remove shop" in said) == (1, True)
 
 
 @pytest.mark.parametrize(("volume", "left"), [("", set()), ("{external: true, name: shop_data}", {"shop_data"})])

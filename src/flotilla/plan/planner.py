@@ -124,6 +124,9 @@ def _plan_roll_back(wanted: RollBack, known: Known) -> ReleasePlan:
     number = rollback.choose_target(known.state, wanted.number).number
     if number not in known.kept:
         raise PlanError(f"release {number} is no longer kept: choose another from 'flotilla history'")
+    if known.kept[number].removes:  # it would take the volumes too, and nobody has been asked about today's data
+        name = known.state.application.name
+        raise PlanError(f"release {number} was to remove {name}: choose another, or run 'flotilla down'")
     questions = (*rollback.warn_of_migrations(known.state, number), *rollback.warn_of_secrets(known.old_secrets))
     variables = ", ".join(name for name in known.old_variables if name not in known.old_secrets)
     return replace(
