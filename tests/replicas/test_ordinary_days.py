@@ -35,6 +35,14 @@ def test_a_new_secret_reaches_variables_and_files(project: Project) -> None:
     project.flotilla("secret", "rm", "--yes", "KEY")
 
 
+@docker_only
+def test_a_worker_that_ends_with_0_is_started_again_and_has_not_failed(project: Project) -> None:
+    """Were its ends counted, each would prolong the watch, and the fifth would roll the release back."""
+    project.describe({"worker": script("echo one round; sleep 3", restart="always")})
+    assert "Release 1 of shop is up" in project.up("--wait", "--monitor=15")
+    assert project.flotilla("logs", "worker").count("one round") > 1
+
+
 def find_job(project: Project, name: str) -> dict[str, Any]:
     return dict(json.loads(project.flotilla("ps", "--format=json", name))[0])
 
