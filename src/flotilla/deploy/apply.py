@@ -38,7 +38,6 @@ from .follow import (
     Observer,
     await_standby,
     check_unlocked,
-    check_verdict,
     fetch_plan,
     follow,
     local_author,
@@ -205,7 +204,6 @@ class _Run:
         if self._options.dry_run:
             return Outcome(self._state, plan, None, self._other_changes)
         status = self._release(deploy, plan)
-        check_verdict(self._name, status)
         self._require_machines(plan, status is not None)
         if not plan.clone and any(service.standby for service in deploy.deployment.services):
             await_standby(self._cluster, self._name, self._observer.note)
@@ -256,7 +254,6 @@ class _Run:
         plan = replace(plan, changes=holder.changes)
         self._observer.planned(plan)
         status = follow(self._cluster, self._state.application, holder.number, self._observer, self._options.wait)
-        check_verdict(self._name, status)
         return Outcome(self._state, plan, status)
 
     def _release(self, deploy: Deploy, plan: ReleasePlan) -> ReleaseStatus | None:

@@ -34,7 +34,7 @@ class ReleaseFailedError(CtlError):
 
 
 class VerdictError(CtlError):
-    """A release is deployed and stays so, but an address no longer answers, or its replicas could not be observed."""
+    """A release stays deployed, but the network or an address fails, or its replicas could not be observed."""
 
     def __init__(self, application: str, status: ReleaseStatus) -> None:
         text = f"Release {status.number} of {application} {status.describe_problem()}"

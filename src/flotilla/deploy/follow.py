@@ -127,7 +127,7 @@ def until_ended(
 def follow(cluster: Cluster, history: Application, number: int, observer: Observer, wait: bool) -> ReleaseStatus | None:
     """Follow a release as :func:`until_ended` does, and then until all machines lead to what runs.
 
-    Raises ReleaseFailedError if it has failed.
+    Raises ReleaseFailedError if it has failed, and VerdictError if it stays deployed but needs attention.
     """
     status = until_ended(cluster, history, number, observer, wait)
     if status and status.state != DEPLOYED:  # else the leader has waited for them
@@ -138,13 +138,9 @@ def follow(cluster: Cluster, history: Application, number: int, observer: Observ
         with contextlib.suppress(CtlError):
             cluster.acknowledge(history.name, number)
         raise ReleaseFailedError(history.name, status)
-    return status
-
-
-def check_verdict(application: str, status: ReleaseStatus | None) -> None:
-    """Raise VerdictError if a release that :func:`follow` has returned needs attention."""
     if status and status.needs_attention:
-        raise VerdictError(application, status)
+        raise VerdictError(history.name, status)
+    return status
 
 
 def await_network(cluster: Cluster, application: str) -> None:

@@ -25,7 +25,6 @@ from .follow import (
     await_network,
     await_standby,
     check_unlocked,
-    check_verdict,
     fetch_plan,
     follow,
     local_author,
@@ -58,7 +57,6 @@ def _carry_out(
         return Outcome(state, plan)
     history, number = submit(cluster, state.application.name, request)
     status = follow(cluster, history, number, observer, options.wait)
-    check_verdict(state.application.name, status)
     return Outcome(state, plan, status)
 
 
