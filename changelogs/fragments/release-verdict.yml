@@ -2,7 +2,8 @@
 breaking_changes:
   - >-
     Releases - ``flotilla up``, ``rollback`` and ``secret set`` return with the release's verdict, which after an update takes the 30 seconds
-    of its watch. Add ``-d`` to return when the replicas are up, as before.
+    of its watch. Add ``-d`` to return when the replicas are up, as before. A plain ``up`` that replaces nothing ends the watch when the
+    replicas are up; add ``--wait`` to have a first deployment rolled back if it crashes later.
   - >-
     Releases - a deployment fails, without a rollback, if an address answered before it and does not afterwards, or if a machine does not
     tell how the new replicas do. Mend that, and deploy again.
