@@ -58,6 +58,8 @@ class FakeSystemd:
         self.failing: set[str] = set()
         """Texts, such as names of images, with which a unit fails at its start or reload."""
         self.slow: set[str] = set()
+        self.held: dict[str, asyncio.Event] = {}
+        """Units whose stop job waits for those of others, as at a shutdown, with the event that ends the wait."""
         self.broken: set[str] = set()
         """Names whose start is refused."""
         self.ends: dict[str, Ended] = {}
@@ -138,8 +140,12 @@ class FakeSystemd:
         future.set_result(Ended("done"))
         return future
 
-    async def stop(self, name: str) -> None:
+    async def stop(self, name: str, mode: str = "replace") -> None:
         self.calls["stop"] += 1
+        if mode == "ignore-dependencies":
+            self.held.pop(name, asyncio.Event()).set()
+        elif name in self.held:
+            await self.held[name].wait()
         for guest in (one for one in self._list_guests(name) if one in self.active):
             await self.stop_by_hand(guest)
         self.exited.discard(name)
@@ -223,7 +229,8 @@ class FakeSystemd:
 
     async def kill(self, name: str) -> None:
         self.calls["kill"] += 1
-        if self.active.pop(name, None) is not None:
+        # a replica's container ends only with the commands of its stop
+        if name not in self.held and self.active.pop(name, None) is not None:
             self.stops.append(name)
             self.on_state(name, ActiveState("", "failed", "failed"))
 

@@ -94,6 +94,9 @@ def fence(state_files: StateFiles, grace: float, spared: Collection[str] = ()) -
         timers = units & {name_timer(unit)} if record.get("is_job") else ()
         stops[record_name] = subprocess.Popen(["systemctl", "stop", "--", *timers, unit])
     end = time.monotonic() + grace / 2
+    if units:  # so that no stop waits for that of another unit, as in agent/fencing.py
+        hurry = ["systemctl", "--job-mode=ignore-dependencies", "stop", "--no-block", "--", *sorted(units)]
+        subprocess.run(hurry, check=False)
     for record_name, process in stops.items():
         unit = _service_of(fenced[record_name])
         try:

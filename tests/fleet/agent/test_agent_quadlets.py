@@ -180,8 +180,10 @@ async def test_fencing_stops_the_service(rig: Rig, monkeypatch: pytest.MonkeyPat
             return 0
 
     monkeypatch.setattr("subprocess.Popen", Process)
+    monkeypatch.setattr("subprocess.run", lambda argv, **_options: words.append(argv))
     fence(rig.state_files, 1.0)
-    assert words == [["systemctl", "stop", "--", "web.service"]]
+    hurry = ["systemctl", "--job-mode=ignore-dependencies", "stop", "--no-block", "--", "web.service"]
+    assert words == [["systemctl", "stop", "--", "web.service"], hurry]
 
 
 POD, MEMBER = "[Pod]\nPodName=p\n", "[Container]\nImage=web:1\nPod=app.pod\n"

@@ -68,6 +68,7 @@ def test_fence_stops_what_is_fenced_and_runs_all_at_once(tmp_path: Path, monkeyp
     fence(state_files, grace=2.0)
     assert time.monotonic() - begun < 2.0
     assert sorted(log.read_text().splitlines()) == [
+        "--job-mode=ignore-dependencies stop --no-block -- quick.service slow.service",
         "kill -s KILL -- slow.service",
         "stop -- quick.service",
         "stop -- slow.service",
@@ -120,7 +121,8 @@ def test_a_unit_is_fenced_although_fleetds_libraries_are_missing(tmp_path: Path)
         [sys.executable, "-S", "-m", "flotilla.fleetd.main", "-config", conf, "--fence"],
         env={"PATH": str(tmp_path), "PYTHONPATH": str(ROOT / "src"), "SERVICE_RESULT": "exit-code"},
     )
-    assert output == b"stop -- db.service\n"
+    hurry = b"--job-mode=ignore-dependencies stop --no-block -- db.service"
+    assert sorted(output.splitlines()) == [hurry, b"stop -- db.service"]
 
 
 @pytest.mark.parametrize(
@@ -145,4 +147,5 @@ def test_a_promise_spares_its_unit_until_it_is_over(
     state_files.write("held", codec.encode(Held(until={"db.service": now() + promised})))
     run(state_files, result, 2.0, ["fleetd", "--fence"])
     log = (tmp_path / "log").read_text()
+    assert f"--no-block -- {' '.join(stopped)}\n" in log
     assert (sorted(re.findall(r"stop -- (\S+)", log)), "sleep 7.0" in log) == (stopped, looks_again)

@@ -3,6 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """How a machine stops the units of applications, with the texts that deployments give them."""
 
+import asyncio
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import AsyncMock
@@ -77,6 +78,19 @@ async def test_a_fence_kills_what_was_stopping_already(tmp_path: Path) -> None:
     await rig.list()
     raise_fence(rig)
     await await_running(rig)
+
+
+@pytest.mark.parametrize("is_leaving", [False, True])
+async def test_a_fence_does_not_wait_for_the_order_of_systemd(tmp_path: Path, is_leaving: bool) -> None:
+    """At a shutdown a database stops after its dependants, and the drain may have told it to leave before."""
+    rig = await deploy(tmp_path, DB)
+    rig.systemd.held["db@1.service"] = asyncio.Event()
+    if is_leaving:
+        await rig.list()
+    assert "db@1.service" in rig.systemd.active
+    raise_fence(rig)
+    await await_running(rig)
+    assert not rig.systemd.calls["kill"]
 
 
 async def test_a_job_is_fenced_without_fleetd(

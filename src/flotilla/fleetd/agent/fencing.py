@@ -109,7 +109,9 @@ class Fence:
 async def stop_in_time(systemd: Systemd, name: str, grace: float) -> None:
     """Stop a fenced unit before another machine may start it, with SIGKILL when it takes half of the ``grace``."""
     skip_draining(name)
-    stop = asyncio.ensure_future(systemd.stop(name))
+    # The first also stops the units that are part of it. The second keeps it from waiting for them, or at a shutdown
+    # for its dependants: a SIGKILL before its stop has begun would leave its container to a slow, orderly stop.
+    stop = asyncio.gather(systemd.stop(name), systemd.stop(name, "ignore-dependencies"))
     done, _pending = await asyncio.wait([stop], timeout=grace / 2)
     if not done:
         log.warning("%s does not stop, killing it", name)

@@ -217,9 +217,10 @@ class Stops:
     def enforce_fence(self, name: str) -> None:
         """End a fenced unit that its worker would not end in time.
 
-        A worker does nothing about a job that a timer has started, nor while it waits for a stop or a reload.
+        A worker does nothing about a job that a timer has started, nor while it waits for a stop or a reload. A unit
+        whose stop waits for those of others is still "active".
         """
-        is_busy = self._states.get(name, AT_REST).active in ("deactivating", "reloading")
+        is_busy = name in self._stopping or self._states.get(name, AT_REST).active in ("deactivating", "reloading")
         if self.is_fenced(name) and not self._states.is_at_rest(name) and (is_busy or self._local[name].is_job):
             self._begin_fencing(name)
 

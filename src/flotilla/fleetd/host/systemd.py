@@ -264,7 +264,7 @@ class Systemd:
             job.ended.set_result(ended)
         return job is not None
 
-    async def _job(self, method: str, name: str) -> asyncio.Future[Ended]:
+    async def _job(self, method: str, name: str, mode: str = "replace") -> asyncio.Future[Ended]:
         """Queue a job; the future tells how it ended, or raises :class:`SystemdError` when the connection breaks.
 
         systemd merges a job into one that the unit has already, so callers may share the future: shield it.
@@ -272,7 +272,7 @@ class Systemd:
         bus = self._bus
         self._queuing += 1
         try:
-            path = str((await self._manager(method, "ss", [name, "replace"]))[0])
+            path = str((await self._manager(method, "ss", [name, mode]))[0])
             ended = self._finished.get(path)
         finally:
             self._queuing -= 1
@@ -316,14 +316,16 @@ class Systemd:
     async def start(self, name: str) -> asyncio.Future[Ended]:
         return await self._job("StartUnit", name)
 
-    async def stop(self, name: str) -> None:
+    async def stop(self, name: str, mode: str = "replace") -> None:
         """Stop and wait until systemd has; a unit that systemd does not know is stopped.
 
         Raises :class:`StopCanceledError` when somebody starts the unit meanwhile.
+
+        :param mode: as ``--job-mode`` of systemctl
         """
         with _if_known():
             # how long that may last is TimeoutStopSec's business, not ours
-            ended = await asyncio.shield(await self._job("StopUnit", name))
+            ended = await asyncio.shield(await self._job("StopUnit", name, mode))
             if ended.result == "canceled":
                 raise StopCanceledError(f"another job of systemd canceled the stop of {name}")
             if ended.result not in ("done", "condition", "skipped"):
