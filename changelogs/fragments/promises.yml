@@ -5,7 +5,10 @@ minor_changes:
 breaking_changes:
   - >-
     Standby - if a machine and its standby machine are lost together, ``restore`` and ``volume rm`` are refused, as the two may be running
-    on by themselves. Bring one of them back, or switch the first off, take it out of the inventory and run ``site.yml``.
+    on by themselves. Bring one of them back, or switch the first off, take both out of the inventory and run ``site.yml``.
 bugfixes:
   - >-
     fleet - a fleetd that is restarted while etcd does not answer stops its ``OnPartition=stop`` units when the machine's lease ends.
+  - >-
+    fleet - a unit with ``OnPartition=stop`` on a machine that is cut off no longer waits for the stop of units that are ordered after it,
+    which could take until it ran on another machine too.

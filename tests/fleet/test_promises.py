@@ -180,10 +180,10 @@ async def test_nothing_takes_over_while_both_are_away_until_the_holder_is_forgot
     assert "may still be writing" in third.leader.records.targets[DB].reason
     worker = Worker(third.leader, third.etcd, third.registry.ask)
     await worker.await_fence(home.id, ["blog"])
-    with pytest.raises(WorkError, match="take it out of the inventory"):
+    with pytest.raises(WorkError, match="take both out of the inventory"):
         await worker.await_fence(home.id, ["shop"])
     await third.registry.volumes.record(Volume("data", home.id, "shop"))
-    with pytest.raises(RefusedError, match="take it out of the inventory"):
+    with pytest.raises(RefusedError, match="take both out of the inventory"):
         await third.registry.volumes.remove(home.id, "data")
     await home.die()
     await third.etcd.txn([], [op_delete(third.keys.promisers(home.id))])

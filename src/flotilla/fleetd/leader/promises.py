@@ -41,10 +41,11 @@ def explain_silence(records: ClusterRecords, holder: str, promisers: Collection[
     if not silent or not records.is_gone(holder):
         return ""
     host = records.host_name(holder)
+    # site.yml forgets no machine while it misses one of the inventory
     return (
         f"{host} may still be writing, as its standby machine {records.host_name(silent[0])} is away too and may have"
-        f" promised not to take over: bring one of them back, or switch {host} off, take it out of the inventory and"
-        " run site.yml"
+        f" promised not to take over: bring one of them back, or switch {host} off, take both out of the inventory"
+        " and run site.yml"
     )
 
 
