@@ -16,7 +16,6 @@ from . import _package  # noqa: F401  # pylint: disable=unused-import
 # isort: split
 from ...src.flotilla.client.applications import Cluster, Request
 from ...src.flotilla.deploy.apply import Options, Outcome
-from ...src.flotilla.deploy.data_operations import Deadline  # noqa: F401
 from ...src.flotilla.messages.errors import CtlError, UnreachableError
 from ...src.flotilla.plan.validation import name_errors
 from ...src.flotilla.spec.request import Policy
