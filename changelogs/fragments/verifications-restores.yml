@@ -16,3 +16,6 @@ bugfixes:
   - up - A migration that had failed on restored data was never run again.
   - volume cp - The volume belonged to the owner of the copied folder afterwards, so its service could not write to it.
   - volume cp - All services of the application stopped, and all migrations ran again. Now only those of that volume do.
+  - >-
+    volumes - When a restore had brought one of a service's volumes to another machine, and a rollback or a restore of etcd made it
+    need a second one on the old machine, it could start there without the first. It now waits until they are together.

@@ -335,6 +335,7 @@ class Histories(RuleBasedStateMachine):
             )
             self.write(*list_commit(image, plan))
             event(f"a restore from a {origin}")
+            self.has_restored = True
             for new in (one.volume for one in plan.volumes):
                 (line,) = (line for line in plan.lines if line.startswith(f"{new.name} on "))
                 assert "set aside" in line or not any(new.name in self.disks[one] for one in self.world.machines)
@@ -502,6 +503,8 @@ class Histories(RuleBasedStateMachine):
     def no_unit_has_other_data(self) -> None:
         self.run()
 
+    has_restored = False
+
     def teardown(self) -> None:
         """Caution must not be the only reason: once all machines are back and no move is on, all units run."""
         for machine in self.disks:
@@ -509,7 +512,10 @@ class Histories(RuleBasedStateMachine):
         self.end_moves([one for one in self.world.volumes.values() if one.move])
         self.run()
         waiting = {name: self.world.why(name) for name, unit in self.world.units.items() if unit.desired != "inactive"}
-        assert not any(waiting.values()), waiting
+        for name, why in waiting.items():
+            # a restore has taken one volume away, and an older release needs it beside another: a person has to move it
+            is_parted = self.has_restored and why.startswith("cannot have both")
+            assert not self.world.machines_with(name) if is_parted else not why, waiting
 
 
 class StandbyHistories(Histories):

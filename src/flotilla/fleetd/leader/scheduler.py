@@ -94,7 +94,11 @@ class Planner(Placement):
         machine_id = self.fixed.get(name) or self.placed.get(name)
         if machine_id is None:
             return set()
-        host = self.hosts.get(machine_id)
+        host, old = self.hosts.get(machine_id), self.given.assigns.get((machine_id, name))
+        # A unit whose volumes are apart runs on as it was, unless it would do so without one that has gone elsewhere.
+        is_apart = name in self.homes and self.homes[name].error
+        if old and is_apart and self.data.has_left(requirements(name, old.options).data, machine_id):
+            return set()
         # Nothing stays on a machine that is being drained, not even what will return to it, unless its data keep it.
         return set() if host is not None and host.machine.draining and name not in host.kept else {machine_id}
 

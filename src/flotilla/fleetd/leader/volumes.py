@@ -67,6 +67,14 @@ class Homes:
                     taken.add((group, machine))
         return homes
 
+    def has_left(self, names: Iterable[str], machine: str) -> bool:
+        """Whether one of these volumes has been on a machine, and is on another one now."""
+        found = (self.index.named(name) for name in names)
+        return any(
+            all(volume.machine != machine for volume in named) and any(machine in volume.previous for volume in named)
+            for named in found
+        )
+
     def has_leftover(self, names: Iterable[str], machine: str) -> bool:
         """Whether a move is bringing one of these volumes to a machine, or has left a copy of it there."""
         found = (one for name in names for one in self.index.named(name))
