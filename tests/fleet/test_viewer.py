@@ -36,7 +36,8 @@ BACKUP = {
     "password": SECRET,
     "environment": {"KEY": SECRET},
 }
-FAILED_BACKUP = Protection("shop", ended={"backup": Operation("shop", "backup", "", 1, ended=2**32, error=SECRET)})
+# Had it begun before the release, the leader would try again at once, and replace its error.
+FAILED_BACKUP = Protection("shop", ended={"backup": Operation("shop", "backup", "", 2**32, ended=2**32, error=SECRET)})
 DB = {
     "command": ["serve", SECRET],
     "environment": {"A": SECRET},
