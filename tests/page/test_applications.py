@@ -126,3 +126,23 @@ async def test_of_fifty_applications_the_troubled_one_is_first(shop: Shop) -> No
         await page.js(click("shop"))
         await page.until("document.querySelector('#releases').innerText.includes('1, current')")
         assert "Roll back" not in await page.js("document.body.innerText"), "it is read-only"
+
+
+async def test_the_standby_cell_shows_the_verdict(shop: Shop) -> None:
+    cell = "document.querySelector('#list tbody td:last-child')"
+    cluster = shop.cluster
+    cluster.volumes["a"] = {"shop_data"}
+    text = "services: {db: {image: db, volumes: ['data:/data']}}, volumes: {data: }, x-flotilla: {db: {standby: 1h}}"
+    (shop.folder / "compose.yaml").write_text(f"{{name: shop, {text}}}")
+    shop.ok("up")
+    async with open_page(cluster.socket) as page:
+        await page.until(f"/^\\d+ s ago$/.test({cell}.textContent)")
+        cluster.run(cluster.api.set_drain("a" * 32, True))
+        await page.until(f"{cell}.textContent.startsWith('not proved') && !{cell}.querySelector('.wrong')")
+        cluster.run(cluster.api.set_drain("a" * 32, False))
+        cluster.obstacles = dict.fromkeys("bc", "lacks /dev/ttyUSB0")
+        records = cluster.run(cluster.api.volumes.read_records())
+        (copy,) = (replace(one, obstacle="lacks /dev/ttyUSB0") for one in records.snapshots.values() if one.is_copy)
+        cluster.run(cluster.api.etcd.txn([], [op_put(cluster.api.keys.snapshot(*copy.key), encode_record(copy))]))
+        await page.until(f"{cell}.querySelector('.wrong')?.textContent === 'no failover'")
+        assert "lacks /dev/ttyUSB0" in await page.js(f"{cell}.firstChild.title")
