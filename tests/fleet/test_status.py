@@ -7,11 +7,13 @@ import json
 import time
 from dataclasses import replace
 
+import pytest
 from release_cluster import SECONDS
 from shop import WEB, Shop
 from support.wait import wait
 
 from flotilla.common import codec
+from flotilla.common.unit.option import UnitOption
 from flotilla.etcd import op_put
 from flotilla.fleetd.api import viewer
 from flotilla.fleetd.api.attention import list_problems
@@ -62,6 +64,17 @@ def test_plain_units_are_judged_as_replicas_are() -> None:
     ]
 
 
+@pytest.mark.parametrize(
+    ("kind", "active", "wrong"),
+    [("simple", "inactive", [True]), ("oneshot", "inactive", []), ("oneshot", "activating", [])],
+)
+def test_a_plain_service_must_not_end_and_a_job_may_take_its_time(kind: str, active: str, wrong: list[bool]) -> None:
+    records = make_records(state := make_state("work", active, "dead" if active == "inactive" else "start"))
+    records.units[state.name] = unit = Unit(state.name, (UnitOption("Service", "Type", kind),), LAUNCHED)
+    records.states[A, state.name] = replace(state, hash=unit.hash)
+    assert [is_wrong for _text, is_wrong in judge(records)] == wrong
+
+
 def test_a_problem_that_has_become_a_notice_is_told_once() -> None:
     records = make_records(make_state("mail", "failed", "failed"), make_state("crashing", "active", "running"))
     records.places[""] = {GONE: "core-d/192.0.2.100"}
@@ -109,3 +122,15 @@ def test_the_command_shows_what_fleetd_has_found(shop: Shop) -> None:
         return {one["unit"] for one in said["problems"] if one["is_wrong"] and one["application"] == "shop"}
 
     wait("replicas without a machine", SECONDS, lambda: list_wrong_units() == set(WEB), pause=0.1)
+
+
+def test_a_first_deployment_with_a_standby_and_a_backup_needs_no_attention(shop: Shop) -> None:
+    shop.cluster.volumes["a"] = {"shop_data"}
+    (shop.folder / "compose.yaml").write_text(
+        "name: shop\nservices: {db: {image: db, volumes: ['data:/data']}}\nvolumes: {data: }\n"
+        "x-flotilla: {db: {standby: 1m}, backup: {target: 'sftp:b:/b', password: x}}"
+    )
+    shop.ok("up")
+    wait("the first backup", SECONDS, lambda: shop.ok("status") and shop.cluster.backups, pause=0.3)
+    shop.await_operation()
+    assert "Nothing needs attention." in shop.ok("status")

@@ -11,8 +11,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
+from ...common.unit.file import runs_once
 from ...messages.overview import ApplicationView, Problem, ReplicaView
 from ...messages.releases import DEPLOYING, ROLLING_BACK
+from ...store.model import LAUNCHED
 from ..data.status import list_data_notices
 from ..leader import notices as n
 from ..leader.problems import list_certain
@@ -52,13 +54,25 @@ def _list_replica_problems(
     ids = {records.host_name(machine): machine for machine in records.presence}
     for one in replicas:
         is_wrong = one.state in _DOWN or (one.machine, one.unit) in refused
-        if is_wrong or one.state in _CHANGING:
+        is_at_work = not application and runs_once(records.units[one.unit].options)  # for systemd it is starting
+        if is_wrong or (one.state in _CHANGING and not is_at_work):
             name = f"{one.name} of {application}" if application else f"unit {one.name}"
             summary = f"{name} is {one.state} on {one.machine}" if one.machine else f"{name} is {one.state}"
             text = f"{summary}: {with_names(records, one.reason)}" if one.reason else summary
             machine = ids.get(one.machine, "") if records.units[one.unit].is_global else ""
             problem = Problem(text, summary, is_wrong, one.state, application, one.unit, machine)
             yield f"unit {one.unit} {machine}".strip(), problem
+
+
+def _list_ended_units(records: ClusterRecords) -> Iterator[tuple[str, Problem]]:
+    """Yield each unit of no application that is to keep running and has ended, with the key of its notice."""
+    for (machine, name), state in records.states.items():
+        unit = records.units.get(name)
+        has_ended = state.job == LAUNCHED and state.active == "inactive" and not state.error
+        if has_ended and unit and unit.desired == LAUNCHED and not (unit.application or runs_once(unit.options)):
+            text = f"unit {name} is inactive on {records.host_name(machine)}: 'fleetctl journal {name}' tells why"
+            place = machine if unit.is_global else ""
+            yield f"unit {name} {place}".strip(), Problem(text, text, True, "inactive", "", name, place)
 
 
 def list_problems(
@@ -76,6 +90,7 @@ def list_problems(
     for application in (one for one in applications if not n.is_on_trial(records, one.name)):
         if application.releases and application.releases[0].state not in (DEPLOYING, ROLLING_BACK):
             found.update(_list_replica_problems(records, application.name, application.replicas))
+    found.update(_list_ended_units(records))
     plain = [one for one in stored_units(records, {""}) if not one.application]
     found.update(_list_replica_problems(records, "", list_replicas(records, plain)))
     for notice in notices:
