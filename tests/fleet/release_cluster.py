@@ -106,7 +106,7 @@ class ReleaseCluster:
         """Of each volume in a backup."""
         self.failures: dict[Task, str] = {}
         self.lacks_room = False
-        """Whether a machine that receives a volume removes its old copies."""
+        """Whether a machine that receives a volume removes its old copies, and each pool is down to its reserve."""
         self.held: set[Task] = set()
         self.health_errors: tuple[str, ...] = ()
         self.unhealthy: tuple[str, ...] = ()
@@ -344,6 +344,8 @@ class ReleaseCluster:
             case volume_calls.SendSnapshot(content) | volume_calls.ReceiveSnapshot(content):
                 self.snapshots[letter, content.application] = content
                 return dict(self.files) if isinstance(call, volume_calls.SendSnapshot) else None
+            case volume_calls.MeasureRoom():
+                return -1 if self.lacks_room else 2**30
             case volume_calls.DropSnapshots(application):
                 self.snapshots.pop((letter, application), None)
         return call.empty

@@ -11,7 +11,12 @@ from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
 
+from flotilla.deploy import operations
+from flotilla.etcd import op_put
 from flotilla.fleetd.data import kept_copies
+from flotilla.fleetd.data.users import Users
+from flotilla.messages.volumes import Volume, is_old_copy
+from flotilla.store.model import encode_record
 
 STANDBY = "x-flotilla: {db: {standby: 10s}}"
 
@@ -64,6 +69,62 @@ def test_a_spool_has_two_copies_at_most_and_one_notice(shop: Shop) -> None:
         have_files(shop, 1)
         have_files(shop, 0)
     assert (list_kept(shop), shop.list_data_notices(), len(first)) == (["full", "refilled"], first, 1)
+
+
+def test_a_spool_whose_copy_was_given_up_is_no_notice_again(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    deploy(shop)
+    have_files(shop, 0)
+    shop.ok(*re.findall("'flotilla ([^']*)'", shop.list_data_notices()[0])[1].split(), "--yes")
+    have_files(shop, 500)
+    have_files(shop, 0)
+    assert (list_kept(shop), "Nothing needs attention" in shop("status")[1]) == (["refilled"], True)
+    monkeypatch.setattr(kept_copies, "HABIT_SECONDS", 20)
+    have_files(shop, 500)
+    have_files(shop, 0)
+    assert (list_kept(shop), len(shop.list_data_notices())) == (["full"], 1), "after a long time it is news again"
+
+
+def test_a_copy_on_a_retired_machine_is_no_notice_and_hides_none(shop: Shop) -> None:
+    deploy(shop)
+    api, label = shop.cluster.api, "full-20200101T000000"
+    copy = Volume(f"shop_data.{label}", "9" * 32, "shop", used=True, kept_until=1, copy_of="shop_data", label=label)
+    shop.cluster.run(api.etcd.txn([], [op_put(api.keys.volume(*copy.key), encode_record(copy))]))
+    assert shop.list_data_notices() == []
+    have_files(shop, 0)
+    assert (list_kept(shop), len(shop.list_data_notices())) == (["full"], 1)
+
+
+def test_copies_go_before_the_disk_is_full_but_for_the_last_of_lost_files(shop: Shop) -> None:
+    deploy(shop)
+    write(shop, 2)
+    shop.ok("up")
+    have_files(shop, 0)
+    assert list_kept(shop) == ["before-2", "full"]
+    shop.cluster.lacks_room = True
+    time.sleep(70)
+    assert list_kept(shop) == ["full"]
+    records = shop.cluster.run(shop.cluster.api.volumes.read_records())
+    assert Users(records).old_copies() == [], "nor does it make room for a move"
+
+
+def test_down_takes_a_copy_that_was_kept_after_it_had_listed_the_volumes(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def list_and_empty(*arguments: object) -> object:
+        listed = volumes_of(*arguments)
+        have_files(shop, 0)
+        return listed
+
+    deploy(shop)
+    volumes_of = operations.volumes_of
+    monkeypatch.setattr(operations, "volumes_of", list_and_empty)
+    shop.ok("down", "--volumes", "--yes")
+    assert (list_kept(shop), shop.list_data_notices()) == ([], [])
+
+
+def test_a_copy_that_a_person_has_named_does_not_count_as_one_that_goes() -> None:
+    labels = ("before-17-0a1f", "full-20270108T120000", "before-17-upgrade", "before-2027-01")
+    assert [is_old_copy(f"data.{label}") for label in labels] == [True, True, False, False]
 
 
 def test_no_empty_copy_counts_while_the_full_one_cannot_be_set_aside(shop: Shop) -> None:

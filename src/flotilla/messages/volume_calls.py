@@ -292,6 +292,15 @@ class DropSnapshots(Call[None]):
 
 
 @dataclass(frozen=True)
+class MeasureRoom(Call[int]):
+    """Say how many bytes the pool can take; less than 0 if the reserve of the machine's own services is in use."""
+
+    name = "measure-room"
+    seconds = LOOK_SECONDS
+    empty = 0
+
+
+@dataclass(frozen=True)
 class PrepareFreeze(Call[Mapping[str, bool]]):
     """Copy those of a backup's volumes that no snapshot has, while they are in use.
 

@@ -216,6 +216,7 @@ class StoredSnapshot:
     :ivar obstacle: why the machine has said that it could not take a failover
     :ivar warning: what else the last check has found, for a notice
     :ivar files: how many each volume has in it, by name; they are counted up to a thousand
+    :ivar emptied: when each volume has last lost most of its files, if it ever has, in seconds since the epoch
     """
 
     application: str
@@ -232,6 +233,7 @@ class StoredSnapshot:
     obstacle: str = ""
     warning: str = ""
     files: Mapping[str, int] = field(default_factory=dict)
+    emptied: Mapping[str, float] = field(default_factory=dict)
 
     @property
     def key(self) -> tuple[str, str]:
@@ -401,7 +403,7 @@ def advise_on_loss(name: str, application: str = "") -> str:
 
 def is_old_copy(name: str) -> bool:
     """Whether a name is that of a copy which goes by itself: of :func:`old_copy_name`, or with a kept one's label."""
-    kept = rf"\.({BEFORE}\d+-\w+|({FULL}|{FULL_AGAIN})\d+T\d+)$"
+    kept = rf"\.({BEFORE}\d+-[0-9a-f]{{4}}|({FULL}|{FULL_AGAIN})\d{{8}}T\d{{6}})$"
     return bool(re.search(rf"^{OLD}[0-9a-f]{{8}}\.|{kept}", name))
 
 

@@ -213,6 +213,7 @@ def _work_on_snapshots(context: Context, call: Call[Any]) -> object:
         volumes.ReceiveSnapshot: snapshot_tasks.receive_snapshot,
         volumes.PromoteSnapshot: snapshot_tasks.promote,
         volumes.DropSnapshots: snapshot_tasks.drop_snapshots,
+        volumes.MeasureRoom: snapshot_tasks.measure_room,
     }
     return _attempt(context, call, functions[type(call)])
 
@@ -322,7 +323,7 @@ HANDLERS: Mapping[type[Call[Any]], Callable[[Context, Any], object]] = {
     **dict.fromkeys((volumes.RunCommand, volumes.ServeVolumes, volumes.ReceiveVolumes), _work_on_volumes),
     **dict.fromkeys((volumes.CopyVolumes, volumes.DiscardMove, volumes.KeepAside), _work_on_volumes),
     **dict.fromkeys((volumes.EnterPool, volumes.SendSnapshot, volumes.ReceiveSnapshot), _work_on_snapshots),
-    **dict.fromkeys((volumes.PromoteSnapshot, volumes.DropSnapshots), _work_on_snapshots),
+    **dict.fromkeys((volumes.PromoteSnapshot, volumes.DropSnapshots, volumes.MeasureRoom), _work_on_snapshots),
     **dict.fromkeys((data.ListData, data.CheckStandbys, data.HashSnapshot), _look_at_data),
     **dict.fromkeys((data.FindOlderFiles, data.MeasureMemory), _look_at_data),
     **dict.fromkeys((volumes.PrepareFreeze, volumes.FreezeVolumes), _freeze_volumes),

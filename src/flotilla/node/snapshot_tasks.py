@@ -324,3 +324,7 @@ def drop_snapshots(call: calls.DropSnapshots) -> None:
                 pool.delete(pool.snapshot_path(call.application, name))
             pool.delete(pool.folder_of(call.application) / _INCOMING)
             pool.trim()
+
+
+def measure_room(_call: calls.MeasureRoom) -> int:
+    return pool.measure_room(pool.POOL)

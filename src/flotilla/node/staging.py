@@ -19,7 +19,7 @@ from pathlib import Path
 from ..messages.data_calls import DiscardStaged, InstallVolumes, StageVolumes
 from ..messages.errors import CtlError
 from ..messages.protection import ARRIVED_EMPTY, SNAPSHOT, UPLOAD, VOLUME, RestoredVolume, RestorePlan
-from ..messages.volumes import BACKUP, STANDBY, Marker
+from ..messages.volumes import BACKUP, BEFORE, STANDBY, Marker
 from . import pool, volume_tasks
 from .backups import find_subvolume
 from .owners import adopt_owners, has_files
@@ -149,7 +149,9 @@ def stage_volumes(files: Mapping[str, str], call: StageVolumes) -> None:
         return
     if any(one.in_pool for one in plan.volumes):
         pool.mount(create=True)
-    if any(one.in_pool and not (one.replaces or one.volume.copy_of) for one in plan.volumes):  # a clone will write
+    # a clone will write, and without room a copy from before a migration would go at once
+    new = (one.volume for one in plan.volumes if one.in_pool and not one.replaces)
+    if any(not one.copy_of or one.label.startswith(BEFORE) for one in new):
         pool.require_room(pool.POOL)
     with volume_tasks.supersede(_name_subject(plan)), contextlib.ExitStack() as on_failure:
         _discard(plan)

@@ -146,8 +146,8 @@ class Standbys:
         if is_displaced(own, users, records):
             return 0.0
         due = copy.time + own.seconds - min(1.5 * self._took.get(name, 0.0), own.seconds / 2)
-        has_problem = copy.warning or not judge_standby(own, users, records).is_proved
-        return min(due, self._chosen_at.get(name, 0.0) + PATIENCE) if has_problem else due
+        retry = self._chosen_at.get(name, 0.0) + PATIENCE
+        return retry if retry < due and (copy.warning or not judge_standby(own, users, records).is_proved) else due
 
     def _drained(self, own: Protected) -> float:
         if not own.copy or own.copy.machine not in self._leader.records.draining:

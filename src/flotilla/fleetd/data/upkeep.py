@@ -21,12 +21,13 @@ from ...common.unit.faults import DISK, NETWORK
 from ...common.unit.standbys import STANDBY_RETRY
 from ...messages.machine_calls import RemoveVolume
 from ...messages.machine_requests import Call, MachineRequest
-from ...messages.volume_calls import InspectVolume, MarkVolumes
+from ...messages.volume_calls import InspectVolume, MarkVolumes, MeasureRoom
 from ...messages.volumes import UNCHECKED, VOLUME_NAME, Marker, Volume
 from ...runtime.tasks import cancel_and_wait
 from ..leader.conflicts import Activity, judge
 from ..leader.loop import LeaderLoop
 from .inventory import list_global_data
+from .kept_copies import is_snapshot
 from .moves import Move
 from .standby import OVERDUE, Standbys, fault_of, is_overdue, may_fail_over, needless
 from .standby_checks import CHECK_SECONDS, Readiness
@@ -41,6 +42,7 @@ T = TypeVar("T")
 GATHER = 0.05  # least seconds between two looks at the registry
 RETRY_SECONDS = 30.0
 MEASURE_SECONDS = 3600.0
+ROOM_SECONDS = 60.0  # between two looks at a pool in which kept snapshots grow
 SETTLE_SECONDS = 10.0  # from a change to the inventory that follows it, which must not slow a start down
 Work = Callable[[], Coroutine[Any, Any, bool | None]]
 
@@ -190,6 +192,16 @@ class VolumeUpkeep:
             yield key, (key, "expired"), RETRY_SECONDS, partial(self._remove_old_copy, volume)
         else:
             self._next_look = min(self._next_look, time.monotonic() + left)
+            if is_snapshot(volume):
+                subject = "room", volume.machine
+                yield subject, subject, ROOM_SECONDS, partial(self._make_room, volume.machine)
+
+    async def _make_room(self, machine: str) -> None:
+        """End the time of a machine's kept snapshots if its reserve is in use: a full disk would be an outage."""
+        if await self._worker.call(machine, MeasureRoom()) < 0:
+            here = (one for one in Users(self._leader.records).old_copies() if one.machine == machine)
+            for copy in filter(is_snapshot, here):
+                await self._change(copy.key, lambda known: replace(known, kept_until=min(known.kept_until, 1)))
 
     async def _remove_old_copy(self, volume: Volume) -> None:
         report = await self._ask(volume.machine, MachineRequest.of(RemoveVolume(volume.name)))

@@ -16,6 +16,7 @@ from ..leader.conflicts import judge_move
 from ..leader.host import Host, counted
 from ..leader.placement import Placement
 from ..leader.records import ClusterRecords
+from .kept_copies import list_last_copies
 
 Key = tuple[str, str]
 
@@ -93,8 +94,10 @@ class Users:
         return sorted(filter(is_saved, (others | records.volumes).values()), key=lambda one: one.key)
 
     def old_copies(self) -> list[Volume]:
-        """Return the copies that moves have left, and that nobody has put to use, the oldest first."""
-        unused = (one for one in self._records.volumes.values() if one.kept_until and not (one.move or self.of([one])))
+        """Return the kept copies that may go to make room, the oldest first."""
+        last = list_last_copies(self._records)
+        kept = (one for one in self._records.volumes.values() if one.kept_until and one not in last)
+        unused = (one for one in kept if not (one.move or self.of([one])))
         return sorted(unused, key=lambda one: (one.kept_until, one.key))
 
     def group(self, volume: Volume) -> list[Volume]:

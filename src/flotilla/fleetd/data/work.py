@@ -31,7 +31,7 @@ from ...store.model import RecordError, decode_record, encode_record
 from ..leader.loop import LeaderLoop
 from ..leader.promises import RETRY_SECONDS, explain_silence, list_promisers
 from ..leader.records import ClusterRecords
-from .kept_copies import Keeping, plan_for_emptied
+from .kept_copies import Keeping, date_emptyings, plan_for_emptied
 from .migrations import find_settled_release, list_applied
 from .users import Protected
 from .volume_store import Ask, record_volumes, write_records
@@ -260,9 +260,12 @@ class Worker:
             send, receive = replace(send, direct=ends[1]), replace(receive, direct=ends[0])
         more = [replace(then, snapshot=snapshot)] if then else []
         sent, _received = await run_together(self.request(own.machine, send), self.request(target, receive, *more))
-        content = replace(content, files=sent.get(SendSnapshot))
+        files = sent.get(SendSnapshot)
+        content = replace(
+            content, files=files, emptied=date_emptyings(own.volumes, self.snapshot(own.machine, name), files)
+        )
         # both machines have the last snapshot until the records name the new one
-        await self._keep_emptied(own, content.files)
+        await self._keep_emptied(own, files)
         before = self.snapshot(target, name)
         obstacle = before.obstacle if before.is_copy and before.release == content.release else UNCHECKED
         new = [content, replace(content, machine=target, obstacle=obstacle, warning=before.warning)]

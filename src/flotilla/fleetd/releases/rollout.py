@@ -288,7 +288,12 @@ class Phase:
     async def _remove_volumes(self, release: Release) -> list[str]:
         """Remove the volumes that go with an application, and return why some are left."""
         store, errors = VolumeStore(self._store.etcd, self._store.keys, self._worker.ask), []
-        for machine, name in sorted((at, name) for at, names in release.remove_volumes.items() for name in names):
+        going = {(machine, name) for machine, names in release.remove_volumes.items() for name in names}
+        # the stop of the services may have emptied a volume, whose kept copy the client could not list
+        kept = (one for one in self._worker.leader.records.volumes.values() if one.kept_until)
+        originals = {name for _machine, name in going}
+        late = {one.key for one in kept if one.application == self._name and one.copy_of in originals}
+        for machine, name in sorted(going | late):
             await self._guarded([])  # no data go for a release that was cancelled, or by a former leader
             try:
                 await store.remove(machine, name)
