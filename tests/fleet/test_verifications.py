@@ -249,3 +249,15 @@ def test_a_machine_counts_the_memory_that_it_cannot_drop(tmp_path: Path, monkeyp
     monkeypatch.setattr(trials, "CGROUPS", tmp_path)
     report = trials.measure_memory(MeasureMemory(("docker", "podman", "ended")))
     assert report == MemoryReport(2048, {"docker": 15, "podman": 20, "ended": 0})
+
+
+def test_an_unasked_verification_needs_no_attention(shop: Shop, answers, monkeypatch) -> None:
+    def has_ended():
+        shop.ok("status")
+        return read_records(shop).get_protection("shop").ended.get("verify-backup")
+
+    deploy(shop)
+    monkeypatch.setattr(verify, "MONITOR_SECONDS", 3)
+    let_settle(shop, monkeypatch)
+    assert (wait("the verification", SECONDS, has_ended, pause=0.2).error, shop.starts(CLONE)) == ("", 1)
+    assert "Nothing needs attention." in shop.ok("status")
