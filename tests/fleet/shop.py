@@ -75,6 +75,11 @@ class Shop:
         """Another process whose update waits at the first replica until ``hold_updates(False)``."""
         self.write(version, more)
         self.cluster.hold_updates()
+
+        def count_reloads() -> int:
+            return sum(machine.systemd.calls["reload_unit"] for machine in self.cluster.machines)
+
+        before = count_reloads()
         words = [sys.executable, "-m", "flotilla.cli.flotilla.main", "up", "--monitor=0"]
         environment = {**os.environ, "PYTHONPATH": str(FLEET)}
         with (
@@ -88,6 +93,7 @@ class Shop:
                 SECONDS,
                 lambda: any(one.progress for one in self.cluster.history().releases if one.state == "deploying"),
             )
+            wait("an update that waits", SECONDS, lambda: count_reloads() > before)
             yield process
 
     def runs(self, version: object) -> bool:
