@@ -11,6 +11,7 @@ _CONNECT = """set -e
 [ -z "${POSTGRES_USER_FILE:-}" ] || POSTGRES_USER=$(cat "$POSTGRES_USER_FILE")
 [ -z "${POSTGRES_PASSWORD_FILE:-}" ] || POSTGRES_PASSWORD=$(cat "$POSTGRES_PASSWORD_FILE")
 export PGUSER="${PGUSER:-${POSTGRES_USER:-postgres}}" PGPASSWORD="${PGPASSWORD:-${POSTGRES_PASSWORD:-}}"
+# without that file the usual sockets are tried
 noted() { sed -n "$1p" "${PGDATA:-}/postmaster.pid" 2>/dev/null || :; }
 for socket in "$(noted 5)/.s.PGSQL.$(noted 4)" /var/run/postgresql/.s.PGSQL.* /tmp/.s.PGSQL.*; do
     if [ -S "$socket" ]; then export PGHOST="${PGHOST:-${socket%/*}}" PGPORT="${PGPORT:-${socket##*.}}"; break; fi

@@ -146,6 +146,6 @@ class JobRuns:
                     await self._look(name)
                 except (e.EtcdError, SystemdError, OSError) as error:
                     log.debug("cannot keep the record of job %s yet: %s", name, error)
-            with suppress(TimeoutError):
+            with suppress(TimeoutError):  # a run may be due by now
                 async with asyncio.timeout(LOOK_SECONDS):
                     await self._changed.wait()
