@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import base64
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import Any, NamedTuple, Protocol, TypeVar, runtime_checkable
@@ -17,7 +18,7 @@ from ..messages.access import AccessChange, AccessList, AuditEntry, AuditLog
 from ..messages.errors import CtlError, ForbiddenError, RejectedError, UnreachableError, VersionError
 from ..messages.machine_calls import ReportNetwork, decode_reports, encode_request
 from ..messages.machine_requests import SLOW_SECONDS, MachineReport, MachineRequest
-from ..messages.protection import BackupList, Operation, OperationRequest, Protection
+from ..messages.protection import IS_PAUSED, BackupList, Operation, OperationRequest, Protection
 from ..messages.releases import Application, ApplicationList, ApplicationSummary, ClusterState, ReleaseStatus
 from ..messages.secrets import SecretChange, SecretExport, SecretInfo, SecretList
 from ..messages.volumes import MovePlan, MoveRequest, Volume, VolumeList, VolumeStatus
@@ -29,6 +30,7 @@ _FILES_BYTES = 900_000  # of one request; the API takes 1 MiB
 _PLAN_SECONDS = 600.0  # for files on a slow line, and for the preflight on many machines
 _JOB_SECONDS = 7 * 86400.0  # the machine ends a job at its own limit
 _ASKED_AT_ONCE = 10  # for the timeout: fleetd asks many machines in several rounds
+_PAUSE_WAITS = (1, 2, 4, 8, *[15] * 19)  # seconds between the requests that the pause of a backup refuses
 
 
 class Request(NamedTuple):
@@ -138,6 +140,11 @@ class Cluster:
 
     def _send(self, *requests: Request) -> list[Json]:
         answers = self._transport.send(requests) if requests else []
+        for seconds in _PAUSE_WAITS:  # nobody has asked for that backup now, and one follows the first release
+            if not any(status == 409 and IS_PAUSED in error_message(body) for status, body in answers):
+                break
+            time.sleep(seconds)
+            answers = self._transport.send(requests)
         for status, body in answers:
             _require_success(status, body)
         return [body for _status, body in answers]

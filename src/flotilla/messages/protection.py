@@ -30,6 +30,8 @@ VOLUME, UPLOAD = "volume", "upload"
 STAGED, COMMITTED = "staged", "committed"
 #: In a machine's error for a volume with ``needs_files``, after its name.
 ARRIVED_EMPTY = "is empty in that copy, although it had files when the copy was made"
+#: In the refusal of a request while a backup pauses services, after the application's name. Clients wait for its end.
+IS_PAUSED = "is stopped for a backup"
 
 
 @dataclass(frozen=True)

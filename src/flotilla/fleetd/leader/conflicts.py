@@ -15,7 +15,7 @@ from itertools import chain
 from typing import NamedTuple
 
 from ... import etcd as e
-from ...messages.protection import COMMITTED, MIGRATE, RESTORE, Operation
+from ...messages.protection import COMMITTED, IS_PAUSED, MIGRATE, RESTORE, Operation
 from ...messages.volumes import BACKUP, MoveKind, Volume, VolumeIndex
 from ...store.model import Target, Unit
 from .records import ClusterRecords
@@ -137,8 +137,8 @@ class Clearance(NamedTuple):
 def _list_of_operation(operation: Operation) -> Iterator[tuple[Running, str]]:
     name, kind = operation.application, operation.kind
     if operation.stopped or operation.stage:
-        what = {BACKUP: "a backup", MIGRATE: "its migrations"}.get(kind, "a restore")
-        yield Running.STOP, f"{name or 'it'} is stopped for {what}: try again when that has ended"
+        what = {BACKUP: IS_PAUSED, MIGRATE: "is stopped for its migrations"}.get(kind, "is stopped for a restore")
+        yield Running.STOP, f"{name or 'it'} {what}: try again when that has ended"
     if kind == RESTORE:
         running = Running.RESTORE if name and operation.stage != COMMITTED else Running.FIRM_RESTORE
     elif operation.unasked_since:
