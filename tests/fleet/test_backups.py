@@ -4,8 +4,10 @@
 
 """When backups begin, what they pause, and their verdicts, with real leaders; machines only pretend to copy."""
 
+import asyncio
 import json
 import time
+from dataclasses import replace
 
 import pytest
 from release_cluster import SECONDS
@@ -19,6 +21,7 @@ from flotilla.fleetd.host.systemd import ActiveState
 from flotilla.fleetd.protection.requests import Requests
 from flotilla.messages.protection import Backup, OperationRequest, SavedVolume
 from flotilla.messages.verdict import Finding, Verdict
+from flotilla.messages.volume_calls import PrepareFreeze
 from flotilla.messages.volumes import MoveRequest
 
 WEB, SITE, READER, JOB = "shop-web@1.service", "shop-site@1.service", "shop-reader@1.service", "shop-job.service"
@@ -145,6 +148,35 @@ def test_empty_volumes_do_not_become_the_newest_backup_of_a_cluster_that_was_los
     await_first_backup(shop)
     assert (count_backups_soon(shop), shop.list_data_notices()) == (1, [])
     assert [one["verdict"] for one in json.loads(shop.ok("backup", "ls", "--format=json"))] == [None]
+
+
+def test_one_volume_that_has_begun_anew_does_not_become_the_newest_backup(shop: Shop) -> None:
+    shop.cluster.volumes["a"] = {"shop_data", "shop_more"}
+    deploy(shop, services := {**SERVICES, "db": {"image": "db", "volumes": ["data:/data", "more:/more"]}})
+    await_first_backup(shop)
+    lost, kept = (backup := shop.cluster.backups[0]).volumes
+    shop.cluster.backups[0] = replace(backup, volumes=(replace(lost, id="other id"), kept))
+    deploy(shop, services, db={"dump": "postgres"})
+    assert (count_backups_soon(shop), shop.list_data_notices()) == (1, [])
+
+
+@pytest.mark.parametrize("words", [("up",), ("down",), ("volume", "move", "shop_data")])
+def test_a_command_waits_for_the_pause_of_the_first_backup(shop: Shop, words: tuple[str, ...]) -> None:
+    cluster = shop.cluster
+    cluster.volumes["a"], cluster.unpooled = {"shop_data"}, {"shop_data"}
+    cluster.held.add(FREEZE)
+    deploy(shop)
+    wait("the pause", SECONDS, lambda: FREEZE in cluster.tasks, pause=0.05)
+    cluster.call(lambda: asyncio.get_running_loop().call_later(20, cluster.held.clear))
+    shop.ok(*words)
+
+
+def test_the_machines_discard_the_copies_of_a_backup_that_has_failed(saved: Shop, monkeypatch) -> None:
+    cluster, answer, calls = saved.cluster, saved.cluster._pretend, []
+    monkeypatch.setattr(cluster, "_pretend", lambda at, call: calls.append((at, call)) or answer(at, call))
+    cluster.unpooled, cluster.failures = {"shop_data"}, {FREEZE: "it broke"}
+    assert "it broke" in saved.refused("backup")
+    assert (("a", PrepareFreeze("shop", ())) in calls, list_down(saved)) == (True, set())
 
 
 def test_a_backup_that_is_not_proved_is_shown_as_no_success(saved: Shop) -> None:

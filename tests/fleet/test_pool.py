@@ -224,6 +224,19 @@ def test_a_volume_enters_the_pool_with_its_first_backup_and_a_folder_is_copied_e
     assert freeze(names, names) == ({folder: False}, ())
 
 
+def test_no_copy_outlasts_a_backup_that_broke_off_and_its_volume(folder: str) -> None:
+    create_in_pool("shop_new")
+    Storage("shop_old").create()
+    records = tuple(Volume(name, "m") for name in ("shop_new", "shop_old", folder))
+    frozen.prepare(PrepareFreeze("shop", records, ("shop_old", folder), ("shop_old",)))
+    frozen.freeze(FreezeVolumes("shop", "token", records, {folder: False}))
+    frozen.prepare(PrepareFreeze("shop", ()))
+    assert [*frozen.COPIES.iterdir()] == []
+    for name in ("shop_old", "shop_new"):
+        Storage(name).remove()
+    assert [*pool.POOL.glob("shop/*")] == []
+
+
 def test_without_a_pool_volumes_are_copied_and_without_room_nothing_pauses(
     folder: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

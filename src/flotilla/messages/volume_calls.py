@@ -306,6 +306,7 @@ class PrepareFreeze(Call[Mapping[str, bool]]):
 
     Returns for each one that has got a copy whether that is in the pool, where it is going to replace the volume.
 
+    :ivar volumes: none to remove what a backup has left
     :ivar written: names of the volumes whose writers can be paused; others are not copied
     :ivar may_enter: names of those that may enter the pool
     """

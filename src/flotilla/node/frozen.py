@@ -72,9 +72,7 @@ def _enter_pool(application: str, pooled: Sequence[Storage], entering: Sequence[
             snapshot_tasks.enter_pool(call)
             return True
     for storage in entering:
-        for subvolume in ("incoming", "live-*"):
-            for copy in pool.POOL.glob(f"{application}/{subvolume}/.{storage.name}"):
-                shutil.rmtree(copy)
+        pool.remove_entering(storage.name)
     return False
 
 
@@ -105,6 +103,8 @@ def _copy(application: str, storage: Storage, final: bool) -> Path | None:
 def prepare(call: PrepareFreeze) -> dict[str, bool]:
     """Make the first copies of the volumes that no snapshot has."""
     with work_alone(application := call.application):
+        if not call.volumes:
+            _discard(application)
         storages = list_current(application, call.volumes)
         pooled = list_pooled(application, storages)
         loose = [one for one in storages if one not in pooled and one.name in call.written]

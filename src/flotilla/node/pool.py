@@ -289,6 +289,12 @@ def remove_data(folder: Path) -> None:
             shutil.rmtree(folder)
 
 
+def remove_entering(volume: str) -> None:
+    """Remove the copy with which a volume was to enter the pool."""
+    for copy in (*POOL.glob(f"*/incoming/.{volume}"), *POOL.glob(f"*/live-*/.{volume}")):
+        shutil.rmtree(copy)
+
+
 def trim() -> None:
     """Soon give the disk what has been removed from the pool. btrfs frees a subvolume some time after its removal."""
     if UNIT.exists():

@@ -293,6 +293,7 @@ class Storage:
         if self.path is not None and is_folder(self.name):
             shutil.rmtree(self.folder)
         elif self.path is not None:
+            pool.remove_entering(self.name)
             self._release()
             self.entry.mkdir(exist_ok=True)
             output("docker", "volume", "rm", "--", self.name)

@@ -6,8 +6,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import TypeVar
 
@@ -32,6 +34,7 @@ from .run import Run
 T = TypeVar("T")
 #: Seconds for which a first backup waits for volumes that no service has used yet.
 CONFIRMATION_SECONDS = 15.0
+DISCARD_SECONDS = 30.0
 
 
 def compute_keep_from(record: Protection, seconds: int, now: float) -> float:
@@ -154,7 +157,7 @@ async def _resume(run: Run) -> None:
     try:
         if run.operation.stopped:
             await run.start_services()
-    except WorkError as error:  # the backup is good all the same
+    except WorkError as error:  # the backup does not depend on it
         await run.note(error=str(error))
 
 
@@ -194,10 +197,22 @@ def _list_recorded(run: Run) -> list[Volume]:
     return [one for one in Users(run.records).list_data(run.name) if one.key in run.records.volumes]
 
 
-def _is_of_other_data(listing: BackupList, volumes: Sequence[Volume]) -> bool:
-    """Whether a repository has backups, and none of these volumes: as on a new cluster, before the restore."""
-    saved = {one.id for backup in listing.backups for one in backup.volumes if one.id}
-    return bool(listing.backups) and saved.isdisjoint(one.id for one in volumes)
+def _is_of_other_data(newest: Backup, volumes: Sequence[Volume], is_known: bool) -> bool:
+    """Whether a backup has data that these volumes may be waiting for: as on a new cluster, or after a loss.
+
+    :param is_known: whether the cluster has made a backup of one of them in that repository
+    """
+    ids, names = {one.id for one in volumes if one.id}, {one.name for one in volumes}
+    has_earlier_volume = any(one.id and one.id not in ids and one.name in names for one in newest.volumes)
+    return has_earlier_volume or not (is_known or any(one.id in ids for one in newest.volumes))
+
+
+async def _discard_copies(run: Run, machines: Iterable[str]) -> None:
+    """Have machines end their work on a backup that has failed, and remove its snapshots and copies."""
+    request = MachineRequest.of(PrepareFreeze(run.name, ()))
+    with suppress(TimeoutError):  # a machine removes them by itself after some time
+        async with asyncio.timeout(DISCARD_SECONDS):
+            await asyncio.gather(*(run.worker.ask(one, request) for one in machines if not run.worker.lost(one)))
 
 
 async def make_backup(run: Run) -> None:
@@ -212,13 +227,18 @@ async def make_backup(run: Run) -> None:
     calls, file = _list_calls(run), run.deployment.backup_settings
     known, tried = run.record.get_repository_in_use(_list_volumes(calls)), digest_settings(run.deployment)
     listing = await _open_repository(run, min(calls), ListBackups(file, prepare=True, known=known))
-    address = listing.address
-    if run.operation.is_first and address != known and _is_of_other_data(listing, _list_volumes(calls)):
+    address, newest = listing.address, listing.backups[-1] if listing.backups else None
+    if run.operation.is_first and newest and _is_of_other_data(newest, _list_volumes(calls), address == known):
         # a restore takes the newest backup, which must not be one of empty volumes
         await run.change(lambda record: replace(record, tried=tried))
         await run.note(result=(f"{address} has backups of other data, so the first backup waits for its time.",))
         return
-    backup = await _save_parts(run, calls, choose_method(run.deployment))
+    try:
+        backup = await _save_parts(run, calls, choose_method(run.deployment))
+    except WorkError:
+        await _resume(run)
+        await _discard_copies(run, calls)
+        raise
     keep_from = compute_keep_from(run.record, settings.keep_seconds or 0, backup.time)
     warning = await run.worker.call(min(calls), CommitBackup(file, run.token, backup, keep_from))
     ended = {kind: one for kind, one in run.record.ended.items() if kind != CHECK or address == run.record.repository}
