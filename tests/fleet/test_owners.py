@@ -66,6 +66,11 @@ CASES = {
         {"./": "501:20 755", "a/": "501:20 755"},
         {"./": "0:0 1777", "a/": "0:0 777"},
     ),
+    "a private folder in a shared one": (
+        {"./": "1000:1000 775"},
+        {"./": "0:0 755", ".ssh/": "0:0 700", "a/": "0:0 755"},
+        {".ssh/": "1000:1000 700", "a/": "1000:1000 775"},
+    ),
     "a volume that nothing has used": ({"./": "0:0 755"}, {"./": "70:70 700"}, {"./": "70:70 700"}),
     "no program gains another's rights": (
         {"./": "0:0 755", "a": "0:0 644"},
@@ -92,6 +97,16 @@ def test_no_link_is_followed(tmp_path: Path) -> None:
     (make(tmp_path / "new", {"./": "0:0 755"}) / "link").symlink_to(outside)
     adopt_owners(tmp_path / "new", make(tmp_path / "old", {"./": "33:33 777", "link/": "33:33 777"}))
     assert describe(outside, ["./", "a"]) == {"./": "0:0 700", "a": "0:0 600"}
+
+
+def test_a_link_changes_hands_and_not_the_file_that_it_names(tmp_path: Path) -> None:
+    outside = make(tmp_path / "outside", {"./": "0:0 700", "a": "0:0 4755"})
+    new = make(tmp_path / "new", {"./": "0:0 755", "one": "0:0 4755"})
+    (new / "link").symlink_to(outside / "a")
+    (new / "two").hardlink_to(new / "one")
+    adopt_owners(new, make(tmp_path / "old", {"./": "33:33 755"}))
+    assert describe(outside, ["a"]) == {"a": "0:0 4755"}
+    assert describe(new, ["link", "one", "two"]) == {"link": "33:33 777", "one": "33:33 755", "two": "33:33 755"}
 
 
 def stage_upload(tmp_path, monkeypatch, entries, **fields):

@@ -97,7 +97,9 @@ def adopt_owners(new: Path, old: Path | None, user: str = "") -> None:
             if before and stat.S_IFMT(before.st_mode) == stat.S_IFMT(status.st_mode):
                 wanted = _Access(before.st_uid, before.st_gid, stat.S_IMODE(before.st_mode))
             else:
-                shared = access.mode & 0o2077 if access.mode & _SHARED else 0
+                # a private folder, such as .ssh or that of a database, stays so if it gets a user who can use it
+                is_private = heir.uid and not status.st_mode & 0o077
+                shared = access.mode & 0o2077 if access.mode & _SHARED and not is_private else 0
                 before, wanted = None, heir._replace(mode=stat.S_IMODE(status.st_mode) | shared)
             if status.st_uid == sender.st_uid or (status.st_uid not in known and wanted.uid):
                 _apply(path, status, wanted)
