@@ -16,6 +16,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple, cast
 
+import pytest
 from hypothesis import HealthCheck, event, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
@@ -133,6 +134,7 @@ class Histories(RuleBasedStateMachine):
         self.releases: list[Release] = []
         self.current = Release()
         self.drained: set[str] = set()
+        self.has_restored = False
 
     def cluster(self) -> StillCluster:
         world = self.world
@@ -298,6 +300,7 @@ class Histories(RuleBasedStateMachine):
             self.come_back(machine)
         self.pass_a_minute()
         self.current, *records = self.etcd
+        self.has_restored = True
         world.units, world.targets, world.assigns, world.volumes, self.snapshots, self.found = map(dict, records)
         self.pass_a_minute()
         left = {name for disk in self.disks.values() for name in disk} | {name for _machine, name in world.volumes}
@@ -503,7 +506,18 @@ class Histories(RuleBasedStateMachine):
     def no_unit_has_other_data(self) -> None:
         self.run()
 
-    has_restored = False
+    def follow_advice(self, name: str) -> None:
+        """Bring together with moves what a unit needs, if a restore has left that on two machines."""
+        needed = self.world.units[name].needs.data
+        for key, other in itertools.permutations([key for key in sorted(self.world.volumes) if key[1] in needed], 2):
+            is_apart = self.world.why(name).startswith("cannot have both") and key[0] != other[0]
+            if is_apart and {key, other} <= self.world.volumes.keys():
+                with contextlib.suppress(RefusedError):
+                    self.begin(self.users().plan_move(self.world.volumes[key], other[0]))
+                while any(volume.move for volume in self.world.volumes.values()):
+                    self.run()
+                    self.go_on_moving(fails=False)
+                self.run()
 
     def teardown(self) -> None:
         """Caution must not be the only reason: once all machines are back and no move is on, all units run."""
@@ -511,11 +525,37 @@ class Histories(RuleBasedStateMachine):
             self.come_back(machine)
         self.end_moves([one for one in self.world.volumes.values() if one.move])
         self.run()
+        for name in [*self.world.units] if self.has_restored else ():
+            self.follow_advice(name)
         waiting = {name: self.world.why(name) for name, unit in self.world.units.items() if unit.desired != "inactive"}
-        for name, why in waiting.items():
-            # a restore has taken one volume away, and an older release needs it beside another: a person has to move it
-            is_parted = self.has_restored and why.startswith("cannot have both")
-            assert not self.world.machines_with(name) if is_parted else not why, waiting
+        assert not any(waiting.values()), waiting
+
+
+@pytest.mark.parametrize("restored", ["volume", "etcd"])
+def test_a_unit_whose_volumes_a_restore_has_parted_waits_for_one_move(monkeypatch, restored: str) -> None:
+    """Each half has the only copy of its rows, so no machine could run it."""
+    monkeypatch.setitem(globals(), "event", str)  # it counts only in generated histories
+    history, db, both = Histories(), "db@1.service", {"db": (["rows", "files"], 2)}
+    history.deploy({"db": (["rows"], 2)})
+    history.copy_and_back_up()
+    history.deploy(both)
+    home = history.world.where(db)
+    if restored == "volume":
+        history.kill(home)
+        history.restore(BACKUP)
+        history.come_back(home)
+    else:
+        history.save_etcd()
+        history.deploy({"db": (["rows"], 2)})
+        history.begin_move(1, min({A, B, C} - {home}))
+        for _phase in range(2):
+            history.go_on_moving(fails=False)
+            history.run()
+        history.restore_etcd()
+    history.run()
+    assert (history.world.machines_with(db), history.world.why(db).startswith("cannot have both")) == ([], True)
+    history.teardown()
+    assert history.world.where(db)
 
 
 class StandbyHistories(Histories):
