@@ -113,7 +113,10 @@ def test_a_restore_names_a_secret_that_has_changed_and_the_cure(shop: Shop, monk
     set_password(shop, monkeypatch, "second-password")
     said = shop.refused("restore")
     assert ("the secret DB_PASSWORD has been set since" in said, "-password" in said) == (True, False)
-    assert shop.ok("restore", "--yes").count("DB_PASSWORD has been set") == 2, "in the plan, and at the end"
+    ended = shop.refused("restore", "--yes")
+    assert ended.count("secret set --previous DB_PASSWORD") == 2, "in the plan, and at the end"
+    assert ("now with the data of" in ended, "unknown whether services can log in" in ended) == (True, True)
+    shop.ok("restore", "--yes", "media")
     shop.ok(*said.partition("run 'flotilla ")[2].partition("'")[0].split())
     assert "warning" not in shop.ok("restore", "--dry-run")
 
@@ -124,6 +127,19 @@ def test_a_restore_names_a_password_of_the_file_that_has_changed(shop: Shop) -> 
     deploy(shop, {"backup": BACKUP}, db={"environment": {"PASSWORD": "second", "LEVEL": "2"}})
     said = shop.ok("restore", "--dry-run")
     assert ("the variable PASSWORD has changed" in said, "LEVEL" in said) == (True, False)
+    assert "can log in to them with PASSWORD" in shop.refused("restore", "--yes")
+
+
+def test_a_changed_key_or_password_of_another_service_is_only_a_warning(shop: Shop) -> None:
+    def deploy_with(value):
+        services = {"web": {"environment": {"API_KEY": value}}, "worker": {"environment": {"MAIL_PASSWORD": value}}}
+        deploy(shop, {"backup": BACKUP}, **services)
+
+    deploy_with("first")
+    back_up(shop)
+    deploy_with("second")
+    said = shop.ok("restore", "--yes")
+    assert ("API_KEY has changed" in said, "MAIL_PASSWORD has changed" in said) == (True, True)
 
 
 def test_without_the_release_of_a_copy_the_times_of_secrets_decide() -> None:

@@ -112,13 +112,13 @@ def run_operation(
     try:
         if operation.error:
             raise CtlError(operation.error)
-        # a verification without a check has done all that was asked, and its result says what that has not shown
-        if operation.kind == BACKUP and operation.verdict and not operation.verdict.is_proved:
-            raise CtlError(f"The {operation.kind} is not proved, as {operation.verdict.evidence}")
         if operation.application and operation.kind == RESTORE:  # no standby copy is of the new data
             await_standby(cluster, operation.application, tell, deadline.left)
         elif operation.application and operation.kind == BACKUP:  # it may have restarted services
             await_network(cluster, operation.application)
+        # a verification without a check has done all that was asked, and its result says what that has not shown
+        if operation.kind in (BACKUP, RESTORE) and operation.verdict and not operation.verdict.is_proved:
+            raise CtlError(f"The {operation.kind} is not proved, as {operation.verdict.evidence}")
     except CtlError as error:
         raise CtlError("\n".join([*operation.result, str(error)])) from None
     return operation

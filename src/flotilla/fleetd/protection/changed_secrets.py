@@ -13,16 +13,21 @@ import calendar
 import re
 import time
 from collections.abc import Iterator
+from fnmatch import fnmatchcase
 
 from ...messages.protection import RestorePlan
 from ...messages.releases import ROLLED_BACK, Application, Release
+from ...messages.verdict import Verdict
 from ...messages.volumes import ASIDE
+from ...plan.data import own_data
 from ...plan.secrets import Secrets
 from ...spec import secret_uses
+from ...spec.deployment import Deployment
 from ..releases.secrets import SecretStore
 from ..releases.store import ReleaseStore
 
-_PASSWORD = re.compile("pass|secret|key", re.IGNORECASE)
+_SECRET = re.compile("pass|secret|key", re.IGNORECASE)
+_PASSWORD = re.compile("pass|pwd", re.IGNORECASE)
 
 
 def _find_time(plan: RestorePlan) -> int:
@@ -68,14 +73,34 @@ def _explain(plan: RestorePlan, secrets: dict[str, bool], variables: list[str]) 
         yield f"the variable {name} has changed {risk}: after the restore, deploy with that value"
 
 
-async def warn_of_secrets(store: ReleaseStore, history: Application, now: Release, plan: RestorePlan) -> list[str]:
-    """Return a sentence with the cure for each password that a plan's data may not know. Raises FileError."""
+async def _list_held(secrets: SecretStore, now: Release, plan: RestorePlan) -> set[str]:
+    """Return the names of the secrets and variables of the services that write to a plan's volumes."""
+    names, volumes = set[str](), {restored.volume.name for restored in plan.volumes}
+    for service in (Deployment.from_json(now.description) or Deployment("")).services:
+        if any(fnmatchcase(volume, name.replace("%i", "*")) for name in own_data(service) for volume in volumes):
+            names.update(now.secrets.get(service.name, ()), await secrets.read_variables(service))
+    return names
+
+
+async def judge_secrets(
+    store: ReleaseStore, history: Application, now: Release, plan: RestorePlan
+) -> tuple[list[str], Verdict | None]:
+    """Return a sentence with the cure for each secret that a plan's data may not know. Raises FileError.
+
+    The verdict "unknown" comes with them if a service that writes to these data is known to have had another password.
+    Nothing that the cluster observes shows a refused login: such an application may be healthy, and answer with 500.
+    """
     if not (plan.application and (moment := _find_time(plan))):
-        return []
+        return [], None
     earlier = [status for status in history.releases if status.created < moment and status.state != ROLLED_BACK]
     then = await store.release(history.name, earlier[-1].number) if earlier else None
     secrets = SecretStore(store.files)
     changed = list_changed_secrets((await secrets.read(history.name))[0], now, then, moment)
     # a variable that is made of a secret would be named twice
     variables = await secrets.list_changed_variables(now, then) if then and not changed else []
-    return list(_explain(plan, changed, list(filter(_PASSWORD.search, variables))))
+    variables = [*filter(_SECRET.search, variables)]
+    # in a new cluster all secrets are newer than the data, also those that were given their old values
+    certain = {*variables, *(name for name, is_kept in changed.items() if then or is_kept)}
+    passwords = sorted(filter(_PASSWORD.search, certain & await _list_held(secrets, now, plan))) if certain else []
+    evidence = f"the data are back, but it is unknown whether services can log in to them with {', '.join(passwords)}"
+    return list(_explain(plan, changed, variables)), Verdict(evidence=evidence) if passwords else None

@@ -37,7 +37,7 @@ from ..leader.conflicts import judge_operation
 from ..leader.records import ClusterRecords
 from ..releases.store import ReleaseStore
 from . import restore_plan
-from .changed_secrets import warn_of_secrets
+from .changed_secrets import judge_secrets
 
 #: How many machines try to read a repository before that counts as impossible.
 READERS = 2
@@ -158,13 +158,18 @@ class Requests:
             raise RefusedError(f"there is only {copy.plan.title}, and nothing is replaced: run this again to take that")
         return restore_plan.plan_restore(records, request, copy, now, deployment)
 
-    async def _add_warnings(self, records: ClusterRecords, release: Release, plan: RestorePlan) -> RestorePlan:
+    async def _add_warnings(self, records: ClusterRecords, release: Release, restore: Operation) -> Operation:
+        if not self._files:
+            return restore
+        plan = restore.plan
         history = records.applications.get(plan.application, Application(plan.application))
         try:
-            warnings = await warn_of_secrets(ReleaseStore(self._files), history, release, plan) if self._files else []
+            warnings, verdict = await judge_secrets(ReleaseStore(self._files), history, release, plan)
         except (FileError, RecordError) as error:  # that must not keep the data from coming back
             warnings = [f"it is not known whether passwords have changed since these data were saved: {error}"]
-        return replace(plan, warnings=tuple(warnings), lines=(*plan.lines, *(f"warning: {text}" for text in warnings)))
+            verdict = None
+        lines = (*plan.lines, *(f"warning: {text}" for text in warnings))
+        return replace(restore, plan=replace(plan, warnings=tuple(warnings), lines=lines), verdict=verdict)
 
     async def submit(self, request: OperationRequest) -> Operation:
         """Store an operation for the leader and return it; or return the one that has to end first."""
@@ -181,7 +186,7 @@ class Requests:
             release, deployment = await read_current(self._etcd, records, request.application)
             if request.kind == RESTORE:
                 plan = await self._plan_restore(records, request, deployment, now)
-                operation = replace(operation, plan=await self._add_warnings(records, release, plan))
+                operation = await self._add_warnings(records, release, replace(operation, plan=plan))
             elif (own := records.applications.get(request.application)) and own.clone:
                 raise RefusedError(f"a clone has neither backups nor a standby: give -p {own.clone.source}")
             else:
