@@ -3,6 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The verdict of a verification, and those that the cluster makes unasked; machines only pretend to copy."""
 
+import asyncio
 import json
 import os
 import time
@@ -15,13 +16,16 @@ from shop import Shop
 from support.wait import wait
 
 from flotilla.common import codec
+from flotilla.etcd import op_put
 from flotilla.fleetd.leader import notices, verifications
 from flotilla.fleetd.leader.verifications import DAY, MONTH, WEEK, find_unasked_time, judge_verification
 from flotilla.fleetd.protection import operations, verify
+from flotilla.fleetd.releases import rollout
 from flotilla.messages.data_calls import FindOlderFiles, ListBackups, MeasureMemory, MemoryReport, StageVolumes
 from flotilla.messages.protection import ARRIVED_EMPTY, Backup, BackupList, Operation, Protection, Trial
 from flotilla.messages.verdict import Finding
 from flotilla.node import trials
+from flotilla.store.model import encode_machine
 
 BACKUP = {"target": "sftp:b:/b", "password": "word", "times": "*-02-29", "stop": False}
 CHECK = {"check": {"db": "test -s /data/rows"}}
@@ -175,6 +179,61 @@ def test_unasked_a_backup_is_blamed_only_if_a_clone_has_worked(shop: Shop, monke
     )
     records = shop.cluster.run(shop.cluster.store.read_snapshot("shop")).records
     assert (shop.notices(), notices.list_new_failures(records, {}, since)[0]) == ([], []), "none about the clone"
+
+
+def begin_unasked(shop, monkeypatch, stage, **db):
+    """Return the letter of the clone's machine when an unasked verification hangs at the start or at its check."""
+    deploy(shop, db=db, verify=CHECK)
+    if stage == "start":  # no watch begins before the replica is up
+        converge = rollout.Phase._converge
+
+        async def hang(phase, release, *more):
+            failure = await converge(phase, release, *more)
+            return await asyncio.Event().wait() if release.seed.volumes and not release.removes else failure
+
+        monkeypatch.setattr(rollout.Phase, "_converge", hang)
+    shop.cluster.held.update(checks := {(letter, "run-command", False) for letter in "abc"})
+    let_settle(shop, monkeypatch)
+    wait("the clone", SECONDS, lambda: CLONE in shop.cluster.running(), pause=0.1)
+    wait("its check", SECONDS, lambda: stage == "start" or checks.intersection(shop.cluster.tasks), pause=0.1)
+    return next(machine.id[0] for machine in shop.cluster.machines if CLONE in machine.systemd.active)
+
+
+def await_no_clone(shop):
+    def is_gone():
+        records = read_records(shop)
+        return "shop-verify" not in {*records.applications, *(one.application for one in records.volumes.values())}
+
+    wait("no clone", SECONDS, is_gone, pause=0.1)
+    row = read_row(shop)
+    assert (row["verifications"]["backup"]["finding"], bool(row["last_backup"])) == ("unknown", True)
+
+
+@pytest.mark.usefixtures("answers")
+@pytest.mark.parametrize("stage", ["start", "check"])
+def test_a_drain_ends_a_verification_and_moves_no_clone(shop: Shop, monkeypatch, stage) -> None:
+    letter = begin_unasked(shop, monkeypatch, stage)
+    shop.ok("drain", f"core-{letter}")
+    assert ("is being drained" in await_unasked(shop).error, shop.starts(CLONE)) == (True, 1)
+    await_no_clone(shop)
+
+
+@pytest.mark.usefixtures("answers")
+def test_an_unasked_clone_reserves_nothing_and_ends_with_its_leader(shop: Shop, monkeypatch) -> None:
+    for machine in shop.cluster.machines:
+        machine.presence.machine = replace(machine.presence.machine, memory=GIB)
+        key, record = machine.keys.presence(machine.id), encode_machine(machine.presence.machine)
+        lease = shop.cluster.run(machine.etcd.get(key)).lease
+        shop.cluster.run(machine.etcd.txn([], [op_put(key, record, lease)]))
+    resources = {"reservations": {"memory": "64m"}, "limits": {"memory": "128m"}}
+    begin_unasked(shop, monkeypatch, "check", deploy={"resources": resources})
+    assert ["MemoryReservation" in shop.content(unit) for unit in ("shop-db@1.service", CLONE)] == [True, False]
+    assert shop.spec(CLONE).config.mem_limit == 128 << 20
+    shop.ok("access", "limit", "sh*", "applications=2")
+    shop.ok("-p", "shed", "up")
+    let_settle(shop, monkeypatch)
+    assert ("another leader" in await_unasked(shop).error, shop.starts(CLONE)) == (True, 1)
+    await_no_clone(shop)
 
 
 OLD = """{"application": "shop", "repository": "r", "verified": {"backup": {"time": 5.0, "place": "r", "ids": ["1"]},

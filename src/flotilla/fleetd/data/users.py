@@ -240,12 +240,12 @@ class Users:
     def plan_drain(self, machine: str) -> tuple[list[MovePlan], list[Volume]]:
         """Return the moves that empty a machine, and the records of what cannot move, with the reason as ``error``.
 
-        What no unit uses stays, and so do the volumes of units that may leave them.
+        What no unit uses stays, as do the volumes of units that may leave them. A verification's clone is removed.
         """
         plans, refused, seen = [], [], set[Key]()
         for key, volume in sorted(self._records.volumes.items()):
             users = self.of([volume])
-            if key[0] != machine or key in seen or volume.move or not users:
+            if key[0] != machine or key in seen or volume.move or volume.disposable or not users:
                 continue
             group = self.group(volume)
             seen.update(one.key for one in group)

@@ -157,8 +157,9 @@ class Placement:
         """Note what a unit that is tied to a machine waits for there."""
         volumes = self.homes.get(unit.name, Home()).volumes
         is_copied = machine_id in self.hosts and any(one.move for one in volumes)
-        if is_copied and (machine_id, unit.name) in self.given.assigns:
-            # it runs on during the first copy, also on a machine that is being drained
+        is_on_trial = machine_id in self.hosts and any(one.disposable for one in volumes)
+        if (is_copied or is_on_trial) and (machine_id, unit.name) in self.given.assigns:
+            # a drain waits for the first copy, or for the removal of a verification's clone, while the unit runs on
             self.hosts[machine_id].kept.update(self.add_followers([unit.name]))
         elif is_copied:
             self.reasons[unit.name] = MOVING

@@ -26,7 +26,7 @@ from ...spec.deployment import Deployment
 from ..releases.secrets import SecretStore
 from ..releases.store import ReleaseStore
 
-_SECRET = re.compile("pass|secret|key", re.IGNORECASE)
+_SECRET = re.compile("pass|pwd|secret|key", re.IGNORECASE)
 _PASSWORD = re.compile("pass|pwd", re.IGNORECASE)
 
 

@@ -20,7 +20,7 @@ from typing import NamedTuple
 from ... import etcd as e
 from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.protection import CHECK, MIGRATE, RESTORE, STOP, VERIFY, Operation, Protection
-from ...messages.releases import Application
+from ...messages.releases import DEPLOYING, FAILED, Application, ReleaseStatus
 from ...messages.volumes import BACKUP, STANDBY
 from ...plan.backups import digest_settings
 from ...runtime.tasks import cancel_and_wait
@@ -36,6 +36,7 @@ from ..leader.loop import LeaderLoop
 from ..leader.records import ClusterRecords
 from ..leader.verifications import find_unasked_time, find_untried
 from ..releases.admission import Admission
+from ..releases.history import with_status
 from ..releases.store import ReleaseStore
 from . import backup, restore, verify
 from .requests import begin, write_protection
@@ -119,7 +120,7 @@ class Operations:
 
     def __init__(self, leader: LeaderLoop, store: ReleaseStore, ask: Ask) -> None:
         self._leader, self._worker = leader, Worker(leader, store.etcd, ask)
-        self._admission = Admission(store, self._ask_machines)
+        self._store, self._admission = store, Admission(store, self._ask_machines)
         self._schedules: dict[str, tuple[str, Schedule]] = {}
         """By application, with the token of the release that each is of."""
         self._leads_since = 0.0
@@ -219,12 +220,11 @@ class Operations:
         """Do what is due for an application, and return when to look again, in seconds since the epoch."""
         history = self._leader.records.applications.get(name)
         if history and history.lock_holder:
+            await self._cut_short(history, history.lock_holder)
             return math.inf
         if history is None:
             return await self._forget(name)
-        wake_at = (
-            await self._expire(history, history.clone.source, history.clone.verification) if history.clone else math.inf
-        )
+        wake_at = await self._expire(history) if history.clone else math.inf
         token = history.current.token if history.current else ""
         if self._schedules.get(name, (None,))[0] != token:
             self._schedules[name] = (
@@ -233,12 +233,25 @@ class Operations:
             )
         return min(wake_at, await self._begin_due(name, self._schedules[name][1]))
 
-    async def _expire(self, clone: Application, source: str, verification: str) -> float:
-        operation, latest = self._leader.records.get_protection(source).operation, clone.latest
-        is_abandoned = verification and not (operation and operation.kind in VERIFY.values())
-        end = 0 if is_abandoned else clone.expires or math.inf
-        if latest and latest.author == verify.AUTHOR and (latest.has_failed or clone.active):
-            end = latest.created + REMOVAL_RETRY if is_abandoned or not verification else end
+    def _is_abandoned(self, application: Application) -> bool:
+        """Whether it is the clone of a verification that has ended."""
+        if not (application.clone and application.clone.verification):
+            return False
+        operation = self._leader.records.get_protection(application.clone.source).operation
+        return not (operation and operation.kind in VERIFY.values())
+
+    async def _cut_short(self, application: Application, release: ReleaseStatus) -> None:
+        """End the start of an abandoned clone, so that it can be removed. Without units it is getting its data."""
+        is_starting = release.state == DEPLOYING and len(application.releases) == 1 and self._is_abandoned(application)
+        if is_starting and any(unit.application == application.name for unit in self._leader.records.units.values()):
+            ended = replace(release, state=FAILED, message="its verification has ended")
+            await self._store.write(with_status(application, ended), guards=[self._leader.guard])
+
+    async def _expire(self, clone: Application) -> float:
+        end = 0 if self._is_abandoned(clone) else clone.expires or math.inf
+        removal = clone.latest if len(clone.releases) > 1 and end < math.inf else None
+        if removal and removal.author == verify.AUTHOR and (removal.has_failed or clone.active):
+            end = removal.created + REMOVAL_RETRY
         if end > time.time():
             return end
         await verify.remove_clone(self._admission, clone)

@@ -5,8 +5,8 @@
 """Proves a standby copy or a backup: reads all of it, starts a clone of it, runs the user's checks, and removes it.
 
 A verification that nobody has asked for must cost production nothing. Its clone reaches nothing else, starts only if
-the machines have memory to spare, and ends when one is lost. And it must not condemn the backup of an application that
-merely cannot run as a clone.
+the machines have memory to spare, reserves none, and ends when one is lost or drained. And it must not condemn the
+backup of an application that merely cannot run as a clone.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from __future__ import annotations
 import json
 import secrets
 import time
-from collections.abc import Awaitable, Iterator
+from collections.abc import Awaitable, Collection, Iterator
 from dataclasses import replace
 from typing import TypeVar
 
@@ -30,9 +30,11 @@ from ...plan.data import own_data
 from ...plan.errors import PlanError
 from ...plan.isolation import name_service
 from ...plan.render.replica import build_spec
+from ...spec.container import ContainerConfig
 from ...spec.deployment import Deployment
 from ...spec.protection import VerifySettings
 from ...spec.request import Deploy, Policy, ReleaseRequest
+from ...spec.service import Resources, Service
 from ...store.files import FileError
 from ..data.standby_checks import Readiness
 from ..data.standby_verdict import judge_placement
@@ -179,9 +181,19 @@ async def _require_memory(run: Run, seed: RestorePlan) -> None:
             )
 
 
+def _drop_reservations(service: Service) -> Service:
+    """Return a service that takes no room from a release or a failover, and has the same limits."""
+    config = replace(
+        service.compose_config or ContainerConfig(), mem_limit=service.config.mem_limit, cpus=service.config.cpus
+    )
+    return replace(service, resources=Resources(), compose_config=config)
+
+
 def _make_request(run: Run) -> ReleaseRequest:
-    settings = run.deployment.verify or VerifySettings()
-    deployment = replace(run.deployment, services=[replace(one, monitor=None) for one in run.deployment.services])
+    settings, services = run.deployment.verify or VerifySettings(), [*run.deployment.services]
+    if run.operation.unasked_since:
+        services = [*map(_drop_reservations, services)]
+    deployment = replace(run.deployment, services=[replace(one, monitor=None) for one in services])
     # its services ask for the labels that the source's built images have
     pins = tuple(replace(one, built_from="") for one in run.release.images)
     deploy = Deploy(deployment, pins, clone=Clone(run.name, allow=tuple(settings.allow), verification=run.token))
@@ -275,11 +287,27 @@ async def _try_copy(run: Run, admission: Admission, copy: RestorePlan) -> None:
     await _run_checks(run, copy)
 
 
+def _find_objection(run: Run, present: Collection[str], drained: Collection[str]) -> str:
+    """Return why a verification has to end now, or "".
+
+    :param present: the ids of the machines when it began; ``drained`` are those that were being drained then
+    """
+    records, is_unasked = run.records, bool(run.operation.unasked_since)
+    needed = {volume.machine for volume in records.volumes.values() if volume.application == name_clone(run.name)}
+    needed.update({*present}.difference(drained) if is_unasked else ())
+    if draining := needed.intersection(records.draining):
+        return f"machine {records.host_name(min(draining))} is being drained: verify again later"
+    return run.worker.lost(*present) if is_unasked else ""
+
+
 async def verify(run: Run, admission: Admission, origin: str) -> None:
     """Verify an application's STANDBY or newest BACKUP, and record the result."""
+    is_unasked = bool(run.operation.unasked_since)
+    if is_unasked and run.operation.progress:  # the leader's machine may be lost, and the others need their room
+        raise UntriedError("another leader has taken over, or etcd was away")
     await _clear(run, admission)
     await run.await_release()
-    settings, is_unasked = run.deployment.verify or VerifySettings(), bool(run.operation.unasked_since)
+    settings = run.deployment.verify or VerifySettings()
     if is_unasked and settings.allow:
         raise UntriedError("verify.allow lets its clone reach others, so that starts only when asked: set verify.times")
     if (copy := list_copies(run.records, run.deployment).get(origin)) is None or not copy.volumes:
@@ -291,18 +319,16 @@ async def verify(run: Run, admission: Admission, origin: str) -> None:
         raise UntriedError(f"{copy.title} lacks {new[0]}: run 'flotilla -p {run.name} backup'")
     place = copy.machines[0] if origin == STANDBY else run.record.repository
     result = Trial(0, "", place, tuple(one.source.id for one in copy.volumes))
-    present = [*run.records.presence]
+    present, drained = [*run.records.presence], [*run.records.draining]
     try:
-        await run.worker.watching(
-            _try_copy(run, admission, copy), lambda: run.worker.lost(*present) if is_unasked else ""
-        )
+        await run.worker.watching(_try_copy(run, admission, copy), lambda: _find_objection(run, present, drained))
         release, _deployment = await read_current(run.worker.etcd, run.records, name_clone(run.name))
         checked = tuple(short_name(run.name, service) for service in settings.check)
         result = replace(result, ids=tuple(one.source.id for one in release.seed.volumes), checked=checked)
     except UntriedError:
         raise
     except WorkError as error:
-        if run.worker.lost(*present):
+        if run.worker.lost(*present) or _find_objection(run, present, drained):
             raise
         result = replace(result, error=str(error))
     result = replace(result, time=time.time())

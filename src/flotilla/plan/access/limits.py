@@ -116,6 +116,8 @@ def find_excess(deployment: Deployment, limits: Mapping[str, Limits], state: Clu
             yield f"{own}, and its replicas would have {_format(name, total)}: lower their {key} or their number, {ask}"
     if (most := _find_lowest(limits, "replicas")) and (count := sum(_count(one, state) for one in services)) > most:
         yield f"{application} is limited to replicas={most}, and would have {count}: run fewer, {ask}"
+    # the cluster makes the clones of verifications by itself
+    others = state.other_networks.keys() - {f"{other[:57]}-verify" for other in state.other_networks}
     for pattern, one in limits.items() if not state.own_units else ():
-        if 0 < one.applications <= sum(fnmatchcase(other, pattern) for other in state.other_networks):
+        if 0 < one.applications <= sum(fnmatchcase(other, pattern) for other in others):
             yield f"{pattern} is limited to applications={one.applications}, which it has: remove one, {ask}"
