@@ -19,6 +19,7 @@ from support.etcd import EtcdProcess, running_etcd
 from support.wait import wait_async
 from test_page import click, open_page
 from test_streams import ENTRY, write_journalctl
+from test_verifications import deploy, read_records
 
 from flotilla.common import codec
 from flotilla.etcd import op_put
@@ -26,6 +27,7 @@ from flotilla.fleetd.streams.server import StreamServer
 from flotilla.messages import stream_calls as calls
 from flotilla.messages.figures import ReadFigures, pack_day
 from flotilla.messages.overview import SLOT_SECONDS, SLOTS, Figures, ServiceFigures, Usage
+from flotilla.messages.protection import Trial
 from flotilla.runtime.link import Link, MachineCall, answer
 from flotilla.store.model import encode_record
 
@@ -146,3 +148,25 @@ async def test_the_standby_cell_shows_the_verdict(shop: Shop) -> None:
         cluster.run(cluster.api.etcd.txn([], [op_put(cluster.api.keys.snapshot(*copy.key), encode_record(copy))]))
         await page.until(f"{cell}.querySelector('.wrong')?.textContent === 'no failover'")
         assert "lacks /dev/ttyUSB0" in await page.js(f"{cell}.firstChild.title")
+
+
+async def test_an_application_shows_what_its_verification_has_proved(shop: Shop) -> None:
+    deploy(shop)
+    cluster, row = shop.cluster, "document.querySelector('#about').textContent"
+    stored = read_records(shop).get_protection("shop")
+    trial = Trial(time.time(), "", stored.repository, ("",))
+    trials = {
+        "starts, data not checked": trial,
+        "proved": replace(trial, checked=("db",)),
+        "failed": replace(trial, error="<b>"),
+    }
+    async with open_page(cluster.socket) as page:
+        await page.until(f"{ROWS}.join() === 'shop'")
+        await page.js(click("shop"))
+        await page.until(f"{row}.includes('Release') && !{row}.includes('Verified')")
+        for word, trial in trials.items():
+            record = replace(stored, revision=0, verified={"backup": trial})
+            put = op_put(cluster.api.keys.protection("shop"), encode_record(record))
+            cluster.run(cluster.api.etcd.txn([], [put]))
+            await page.until(f"/Verifiedbackup {word}\\d+ s ago/.test({row})")
+        assert await page.js("document.querySelector('#about [title] .wrong').parentNode.title") == "<b>"
