@@ -15,6 +15,7 @@ minor_changes:
     Backups - a default backup reads a snapshot, and stops nothing. Where there can be none, only the writers and the services that
     depend on them pause, only for a copy on their machine, and HTTP requests wait. They also wait during a restore.
   - Backups - the first one follows the release, and so does one after a change of ``dump`` or ``target``.
+  - Backups - ``flotilla up``, ``down`` and ``volume move`` wait for the end of a backup's pause.
   - Backups - ``flotilla backup ls`` and the module ``backup`` give each backup's ``verdict``.
 bugfixes:
   - Backups - a dump whose archive breaks off between two files fails the backup.
