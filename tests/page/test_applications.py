@@ -160,13 +160,12 @@ async def test_an_application_shows_what_its_verification_has_proved(shop: Shop)
         "proved": replace(trial, checked=("db",)),
         "failed": replace(trial, error="<b>"),
     }
-    async with open_page(cluster.socket) as page:
-        await page.until(f"{ROWS}.join() === 'shop'")
-        await page.js(click("shop"))
-        await page.until(f"{row}.includes('Release') && !{row}.includes('Verified')")
-        for word, trial in trials.items():
-            record = replace(stored, revision=0, verified={"backup": trial})
-            put = op_put(cluster.api.keys.protection("shop"), encode_record(record))
-            cluster.run(cluster.api.etcd.txn([], [put]))
+    for word, trial in trials.items():
+        record = encode_record(replace(stored, revision=0, verified={"backup": trial}))
+        cluster.run(cluster.api.etcd.txn([], [op_put(cluster.api.keys.protection("shop"), record)]))
+        async with open_page(cluster.socket) as page:  # an open one learns of it only at its next look
+            await page.until(f"{ROWS}.join() === 'shop'")
+            await page.js(click("shop"))
             await page.until(f"/Verifiedbackup {word}\\d+ s ago/.test({row})")
-        assert await page.js("document.querySelector('#about [title] .wrong').parentNode.title") == "<b>"
+            title = await page.js("document.querySelector('#about [title] .wrong')?.parentNode.title ?? ''")
+            assert title == trial.error
