@@ -20,10 +20,12 @@ from support.wait import wait
 from flotilla.cli.flotilla.backups import parse_until
 from flotilla.common import protocol
 from flotilla.fleetd.data.inventory import list_changed, reconcile
+from flotilla.fleetd.data.kept_copies import Keeping
 from flotilla.fleetd.data.users import Users
 from flotilla.fleetd.data.volume_store import write_records
 from flotilla.fleetd.protection import operations, verify
 from flotilla.fleetd.protection.requests import Requests
+from flotilla.fleetd.releases import migration_copy
 from flotilla.messages.data_calls import FoundVolume, InstallVolumes, Inventory, ListData
 from flotilla.messages.protection import OperationRequest, Protection
 from flotilla.messages.verdict import time_text
@@ -75,7 +77,9 @@ def saved(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> Shop:
     monkeypatch.setattr(verify, "MONITOR_SECONDS", 0)
     shop.cluster.volumes["a"] = {"shop_data"}
     write(shop)
-    shop.ok("up")
+    with monkeypatch.context() as patch:  # a new volume gets a copy only if it is confirmed before the migration
+        patch.setattr(migration_copy, "plan_for_migration", lambda *_any: Keeping())
+        shop.ok("up")
     await_first_backup(shop)
     return shop
 
