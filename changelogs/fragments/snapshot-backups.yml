@@ -5,8 +5,8 @@ breaking_changes:
     at their next backup, unless it has a ``dump`` or ``stop: false``. Have room for a second copy of them once, and remove them with
     ``flotilla volume rm``. A database commits more slowly there; to keep one out, give it a folder of the machine.
   - >-
-    Backups - data that can have no snapshot are copied to ``/var/lib/flotilla/backup-copies`` for each backup. Have room there, or
-    set ``stop: true``. Data on several machines are now seconds apart; ``stop: true`` keeps them from one moment.
+    Backups - data that can have no snapshot are copied to ``/var/lib/flotilla/backup-copies`` for each backup. Without room there, a
+    database stops for the upload, as before. Data on several machines are now seconds apart; ``stop: true`` keeps them from one moment.
   - >-
     Backups - if a file changes in place each time that it is read, the backup's verdict is ``unknown``: ``flotilla backup`` and
     the module ``backup`` fail, and the volume is not shown as saved. Give its service a ``dump``, or remove ``dump`` and ``stop``.

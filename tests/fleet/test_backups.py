@@ -193,6 +193,22 @@ def test_a_backup_that_is_not_proved_is_shown_as_no_success(saved: Shop) -> None
     assert (bool(list_rows(saved)["shop_data"]["last_backup"]), saved.list_data_notices()) == (True, [])
 
 
+def test_files_that_have_no_copy_and_keep_changing_are_saved_again_at_rest(saved: Shop, monkeypatch) -> None:
+    cluster, answer, proved = saved.cluster, saved.cluster._pretend, saved.cluster.verdict
+
+    def answer_without_room(machine, call):
+        cluster.verdict = Verdict(Finding.UNKNOWN, "db changed") if DB in cluster.machines[0].systemd.active else proved
+        return ("shop_data",) if call.name == "freeze-volumes" else answer(machine, call)
+
+    monkeypatch.setattr(cluster, "_pretend", answer_without_room)
+    saved.ok("backup")
+    assert (cluster.backups[-1].method, cluster.backups[-1].verdict.is_proved, list_down(saved)) == (
+        "stop",
+        True,
+        set(),
+    )
+
+
 def test_a_backup_of_protocol_2_has_no_verdict_and_no_doubt() -> None:
     volume = '{"name": "shop_data", "machine": "m", "id": "1", "size": 4096, "snapshot": "0123abcd"}'
     backup = codec.decode(Backup, json.loads(f'{{"time": 1.5, "method": "stop", "volumes": [{volume}], "number": 1}}'))

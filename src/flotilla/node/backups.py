@@ -209,7 +209,7 @@ def judge_volume(name: str, method: str, has_dump: bool, changed: Sequence[str] 
         return Verdict(Finding.PROVED, f"the dump is whole, and {files}" if has_dump else files, now)
     fix = "give its service a dump, or set backup's stop: true in place of all dumps"
     if method != LIVE:
-        fix = f"make room for a copy in {frozen.COPIES}, stop what else writes to it, or set backup's stop: true"
+        fix = f"make room for a copy in {frozen.COPIES}, or stop what else writes to it"
     evidence = f"{changed[0]} in {name} changed each time that it was read, so a database there may not start: {fix}"
     return Verdict(Finding.UNKNOWN, evidence, now)
 

@@ -180,6 +180,15 @@ async def _save_parts(run: Run, calls: Mapping[str, SaveVolumes], method: str) -
     return replace(backup, method=method, volumes=volumes, local_to=max(part.local_to for part in parts))
 
 
+async def _save(run: Run, calls: Mapping[str, SaveVolumes]) -> Backup:
+    """Have the machines save their data, and once more at rest if files had no room for a copy and kept changing."""
+    backup = await _save_parts(run, calls, method := choose_method(run.deployment))
+    doubted = (Volume(saved.name, saved.machine) for saved in backup.volumes if saved.doubt)
+    if method == SNAPSHOT and any(_list_writers(run, volume) for volume in doubted):
+        return await _save_parts(run, calls, STOP)  # only what has changed since is uploaded
+    return backup
+
+
 async def _open_repository(run: Run, machine: str, call: ListBackups) -> BackupList:
     """Return what a repository has that takes a backup, and record whether the earlier ones can be read."""
     try:
@@ -234,7 +243,7 @@ async def make_backup(run: Run) -> None:
         await run.note(result=(f"{address} has backups of other data, so the first backup waits for its time.",))
         return
     try:
-        backup = await _save_parts(run, calls, choose_method(run.deployment))
+        backup = await _save(run, calls)
     except WorkError:
         await _resume(run)
         await _discard_copies(run, calls)
