@@ -106,9 +106,14 @@ def test_an_unhealthy_replica_is_restarted_unless_that_is_switched_off(shop: App
     assert shop.run("b", "ls /tmp") == "sick"
 
 
-def test_a_disk_that_was_full_for_a_moment_leaves_no_database_read_only(shop: Application, lab: Lab) -> None:
+@pytest.mark.parametrize(
+    "ours",
+    [{"db": {"standby": "10s"}}, {"backup": {"target": "/var/tmp/backups", "password": "word"}}],
+    ids=["standby", "backup"],
+)
+def test_a_disk_that_was_full_for_a_moment_leaves_no_database_read_only(shop: Application, lab: Lab, ours) -> None:
     db = app("db", ports=["8080:8000"], volumes=["data:/data"])
-    shop.deploy({"db": db}, ours={"db": {"standby": "10s"}}, volumes={"data": {}})
+    shop.deploy({"db": db}, ours=ours, volumes={"data": {}})
     well = lab.address(lab.others(sick := shop.host("db"))[0])
     get(well, "/rows/1", 8080)
     with fault(lab, sick, "full"):

@@ -108,6 +108,9 @@ class Containers:
         self.damaged: set[str] = set()
         """The ids of those that the engine has refused to describe."""
         self.has_no_engine = False
+        self.may_start = asyncio.Event()
+        """Clear while the pool is mounted anew."""
+        self.may_start.set()
         self.on_running: Callable[[str], None] = lambda _unit: None
         """Is called with the unit of each container that is seen to have started."""
         self.on_restart: Callable[[str], None] = lambda _service: None

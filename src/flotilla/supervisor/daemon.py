@@ -72,6 +72,7 @@ from .network.silence import Silence
 from .network.system import Job, ThreadPerCall
 from .network.view import View
 from .new_volumes import NewVolumes
+from .pool_repair import PoolRepair
 from .readiness import list_open_ports
 from .replicas import Replicas
 from .streams import Streams
@@ -137,7 +138,8 @@ class Supervisor:
         self._known = View(settings, machine, metadata=config.metadata, etcd_hosts=_etcd_hosts(config))
         self._is_stale = True
         self._network = EngineNetwork(self._engine, lambda: self._own, self._has_containers, self._repair_after_engine)
-        self._vitals = Vitals(self._engine, lambda: self._network.problem, self._is_cut_off, self._on_vitals)
+        repair = PoolRepair(self._containers, self._replicas.list_services).attempt
+        self._vitals = Vitals(self._engine, lambda: self._network.problem, self._is_cut_off, repair, self._on_vitals)
         self._health_changed = asyncio.Event()
         self._own = Peer(socket.gethostname(), "", settings.address, settings.port)
         self._links: dict[str, Link] = {}

@@ -50,6 +50,14 @@ class Replica:
         """Whether its unit is running."""
         return self._main is not None and not self._main.ended.is_set()
 
+    @property
+    def is_running_service(self) -> bool:
+        """Whether its container has come up, and is no job."""
+        try:
+            return self.is_wanted and bool(self.own.record.pid) and not read_spec(self.own.record.spec).is_job
+        except OSError:
+            return False
+
     def take(self, call: Call) -> None:
         """Begin to serve a call."""
         if call.action == "run":
@@ -120,6 +128,7 @@ class Replica:
         return 1
 
     async def _start(self, call: Call) -> None:
+        await self._containers.may_start.wait()
         resolved_at, wanted = time.time(), await self._factory.resolve(read_spec(call.arguments[0]), call.unit)
         await self._clean_up()
         container, spec = await self._factory.provide(wanted), wanted.spec

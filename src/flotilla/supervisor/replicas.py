@@ -57,6 +57,10 @@ class Replicas:
         self._replicas: dict[str, Replica] = {}
         self._away_since: dict[str, float] = {}
 
+    def list_services(self) -> list[str]:
+        """Return the units whose containers are to run all the time, and have come up."""
+        return [unit for unit, replica in self._replicas.items() if replica.is_running_service]
+
     def _find(self, unit: str) -> Replica:
         if unit not in self._replicas:
             self._replicas[unit] = Replica(unit, self._factory)

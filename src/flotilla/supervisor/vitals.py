@@ -12,15 +12,14 @@ import logging
 import math
 import os
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
 
 from ..common.unit.faults import DISK, ENGINE, MEMORY, NETWORK
-from ..messages.volumes import POOL_FOLDER, POOL_UNIT, size_text
+from ..messages.volumes import POOL_FOLDER, size_text
 from ..runtime.docker_api import SOCKET, is_podman
-from . import host
+from . import host, pool_repair
 from .engine import Engine
-from .network.system import succeeds
 
 log = logging.getLogger(__name__)
 
@@ -93,10 +92,6 @@ def _probe_disks(engine_root: str, least: int) -> str:
     return next(filter(None, (disk_problem(folder, least) for folder in (engine_root, STATE) if folder)), "")
 
 
-def _is_pool_read_only() -> bool:
-    return os.path.ismount(POOL_FOLDER) and bool(os.statvfs(POOL_FOLDER).f_flag & os.ST_RDONLY)
-
-
 def memory_problem(meminfo: str, pressure: Callable[[], str]) -> str:
     """Return whether memory is exhausted, by /proc/meminfo and /proc/pressure/memory.
 
@@ -123,6 +118,7 @@ class Vitals:
 
     :param network_problem: says why the engine lacks the containers' network, or ""
     :param is_cut_off: says whether no other machine answers through its tunnel
+    :param repair_pool: tries to make a read-only pool writable
     :param changed: is called after changes
     """
 
@@ -131,11 +127,12 @@ class Vitals:
         engine: Engine,
         network_problem: Callable[[], str],
         is_cut_off: Callable[[], bool],
+        repair_pool: Callable[[], Awaitable[None]],
         changed: Callable[[], None],
     ) -> None:
         self._engine, self._network_problem = engine, network_problem
         self._is_cut_off, self._changed = is_cut_off, changed
-        self._faults, self._root, self._next_mount = Faults(), "", 0.0
+        self._faults, self._root, self._repair_pool = Faults(), "", repair_pool
         self._is_engine_silent = False
 
     @property
@@ -187,11 +184,10 @@ class Vitals:
             await asyncio.sleep(LOOK_SECONDS if problem else 2 * LOOK_SECONDS)
 
     async def _pool_problem(self) -> str:
-        """The pool is mounted anew only once this is a fault, for which its applications have begun to leave."""
-        if _is_pool_read_only() and DISK in self._faults.current and time.monotonic() > self._next_mount:
-            self._next_mount = time.monotonic() + DISK_SECONDS
-            await succeeds("systemctl", "restart", POOL_UNIT)
-        return f"has a read-only disk at {POOL_FOLDER}: see 'journalctl -k', and reboot it" * _is_pool_read_only()
+        """The pool is mounted anew only once this is a fault, for which applications with a standby begin to leave."""
+        if DISK in self._faults.current:
+            await self._repair_pool()
+        return f"has a read-only disk at {POOL_FOLDER}: see 'journalctl -k', and reboot it" * pool_repair.is_read_only()
 
     async def _watch_others(self) -> None:
         hint = "open the UDP port of the tunnels (network_port), or see 'journalctl -u flotilla-supervisor' there"

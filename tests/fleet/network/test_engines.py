@@ -78,7 +78,7 @@ async def test_a_network_in_use_stays_and_what_no_rule_can_repair_is_named() -> 
 async def keeping(played: PlayedEngine) -> AsyncIterator[tuple[engine_network.EngineNetwork, vitals.Vitals]]:
     """Yield the network of a machine without containers, once it is made, and the machine's vitals."""
     network = engine_network.EngineNetwork(played, lambda: PEERS["a"], lambda: False, AsyncMock())
-    health = vitals.Vitals(AsyncMock(), lambda: network.problem, lambda: False, lambda: None)
+    health = vitals.Vitals(AsyncMock(), lambda: network.problem, lambda: False, AsyncMock(), lambda: None)
     with (
         patch.object(engine_network, "LOOK_SECONDS", 0.01),
         patch.object(engine_network.mesh, "uplink_mtu", AsyncMock(return_value=1500)),
