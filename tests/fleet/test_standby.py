@@ -161,6 +161,17 @@ def test_a_restore_ends_when_the_standby_is_back(shop: Shop, second: str) -> Non
     assert ("now with the data of" in said, "its standby copy fails" in said) == (True, True)
 
 
+def test_a_restore_waits_for_the_only_other_machine_to_remove_what_it_had(shop: Shop, second: str) -> None:
+    cluster, (third,) = shop.cluster, {"b", "c"} - {second}
+    cluster.run(cluster.api.etcd.txn([], [op_put(cluster.api.keys.drain(third * 32), "{}")]))
+    shop.ok("stop")
+    cluster.volumes["a"].clear()
+    cluster.held |= {("a", "keep-aside", False), ("a", "discard-move", False)}
+    cluster.call(lambda: asyncio.get_running_loop().call_later(40, cluster.held.clear))
+    shop.ok("restore", "--from", "standby", "--yes")
+    assert (status(shop).host[-1], status(shop).standby.host[-1]) == (second, "a")
+
+
 def test_a_failover_waits_for_the_check_of_a_new_copy_and_is_not_shown_before(shop: Shop, second: str) -> None:
     cluster = shop.cluster
     cluster.held.add((second, "check-standbys", False))

@@ -10,6 +10,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
 
 from ...common.unit.faults import DISK, KINDS, NETWORK, SYSTEMD
@@ -35,6 +36,8 @@ PATIENCE = 300.0
 OVERDUE = 30.0
 #: Failed copies to a machine after which another one is tried, and how many machines are asked whether they fit.
 TRIES, CANDIDATES = 4, 5
+#: Seconds for which a copy waits for a machine that removes an earlier one.
+CLEANUP_SECONDS = 60.0
 #: Seconds until units are stopped once more for a move into the pool that has failed.
 POOL_RETRY = 3600.0
 #: The least seconds that a machine whose disk or tunnel fails has for a last copy.
@@ -91,6 +94,14 @@ def rank_standbys(own: Protected, users: Users, records: ClusterRecords, now: fl
     having = {one.machine: one.name for one in records.snapshots.values() if one.application == own.application}
     ranks = {one: (not shares_zone(records, own.machine, one), one in having, having.get(one, "")) for one in fitting}
     return sorted(fitting, key=ranks.__getitem__, reverse=True)
+
+
+def is_waiting_for_cleanup(users: Users, own: Protected | None, records: ClusterRecords) -> bool:
+    """Whether no machine can take a copy now, and a present one has yet to remove what the volumes have left there."""
+    if own is None or records.is_gone(own.machine):
+        return False
+    is_left = any(not records.is_gone(machine) for volume in own.volumes for machine in volume.leftovers)
+    return is_left and all(users.refusals(own.volumes).values())
 
 
 def _asks_for_standby(application: str, users: Users) -> bool:
@@ -174,8 +185,16 @@ class Standbys:
                 return machine
         return ranked[0]
 
+    async def _await_cleanup(self, application: str) -> None:
+        """Return when no machine that may be the only one to fit is still removing what a move or restore has left."""
+        with suppress(TimeoutError):  # the copy then fails, and says why
+            async with asyncio.timeout(CLEANUP_SECONDS):
+                while is_waiting_for_cleanup(*self._look(application), self._leader.records):
+                    await self._leader.changed_since(self._leader.revision)
+
     async def copy(self, application: str) -> bool:
         """Bring an application's standby copy up to date, or record why not. Returns whether it has not failed."""
+        await self._await_cleanup(application)
         users, own = self._look(application)
         if own is None:
             return True
