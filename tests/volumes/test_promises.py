@@ -16,7 +16,7 @@ from support.wait import wait
 
 from flotilla.common.reserved_ports import STREAM_PORT
 
-VARIANTS = Path(__file__).resolve().parents[1] / "faults/variants"
+HERE = Path(__file__).resolve().parent
 DROPIN = "/run/systemd/system/fleet.service.d/variant.conf"
 #: Seconds of a machine's lease and the fence's grace together.
 FAILOVER = 15
@@ -63,9 +63,9 @@ def without_quorum(lab: Lab) -> Iterator[None]:
 
 @contextlib.contextmanager
 def fleetd_with(lab: Lab, variant: str) -> Iterator[None]:
-    """Run all fleetds with a module of ``tests/faults/variants``."""
-    for name in ("load", variant):
-        lab.on_all(f"mkdir -p /run/faults; cat >/run/faults/{name}.py", stdin=(VARIANTS / f"{name}.py").read_text())
+    """Run all fleetds with a module of this folder, as ``tests/faults`` runs its variants."""
+    for path in (HERE.parent / "faults/variants/load.py", HERE / f"{variant}.py"):
+        lab.on_all(f"mkdir -p /run/faults; cat >/run/faults/{path.name}", stdin=path.read_text())
     command = f"/usr/bin/python3 -I /run/faults/load.py {variant} -- -config /etc/fleet/fleet.conf"
     restart, dropin = (
         "systemctl daemon-reload && systemctl restart fleet",
