@@ -90,6 +90,7 @@ JUDGED_ELSEWHERE = {
     "begin-run": "../replicas/test_ordinary_days.py",
     "build": "../replicas/test_images.py",
     "deploy-commit": "../git/test_pushes.py",
+    "pool-new-volumes": "test_pool.py, ../backup/test_under_load.py",
     "volume-archive": "../volumes/test_volumes.py",
 }
 

@@ -148,10 +148,10 @@ class Rig:
 class Stubborn(FakeSystemd):
     """systemd that will not let go of one unit."""
 
-    held = "u3.service"
+    kept = "u3.service"
 
     async def disable(self, names: list[str]) -> None:
-        if self.held in names:
+        if self.kept in names:
             raise SystemdError("Access denied")
         await super().disable(names)
 
@@ -165,9 +165,9 @@ async def test_units_are_unloaded_together_and_one_that_cannot_be_holds_up_none(
     await wait_async("started", 10, lambda: len(systemd.active) == 30)
     begun = time.monotonic()
     await rig.list()
-    await wait_async("the others are gone", 10, lambda: [path.name for path in rig.units.iterdir()] == [systemd.held])
+    await wait_async("the others are gone", 10, lambda: [path.name for path in rig.units.iterdir()] == [systemd.kept])
     assert time.monotonic() - begun < 2
-    systemd.held = ""
+    systemd.kept = ""
     await wait_async("tried again", 10, lambda: not list(rig.units.iterdir()))
     assert not rig.agent.local
 
