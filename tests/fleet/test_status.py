@@ -89,6 +89,15 @@ def test_a_problem_that_has_become_a_notice_is_told_once() -> None:
     assert told[1:] == [("restart mail", True), ("restart crashing", True), ("this is just over", False)]
 
 
+def test_the_notice_of_a_unit_that_was_removed_or_mended_is_only_advice() -> None:
+    crashing = replace(make_state("crashing", "active", "running"), crashes=7)
+    records = make_records(make_state("mended", "active", "running"), crashing)
+    for name in records.units:
+        records.units[name] = Unit(name, (UnitOption("X-Flotilla", "Group", "shop"),), LAUNCHED)
+    notices = (Notice("unit", f"{name}.service", name) for name in ("removed", "mended", "crashing"))
+    assert judge(records, *notices) == [("crashing", True), ("removed", False), ("mended", False)]
+
+
 def test_a_fault_is_wrong_and_a_warning_is_advice() -> None:
     records = make_records()
     records.presence[A] = Machine(A, "192.0.2.1", name="core-a", faults={"disk": "is full"}, warnings=("it is old",))

@@ -75,6 +75,15 @@ def _list_ended_units(records: ClusterRecords) -> Iterator[tuple[str, Problem]]:
             yield f"unit {name} {place}".strip(), Problem(text, text, True, "inactive", "", name, place)
 
 
+def _may_last(records: ClusterRecords, notice: n.Notice) -> bool:
+    """Whether a unit's notice may hold although the unit looks well: one that keeps crashing is up in between."""
+    if (unit := records.units.get(notice.subject.partition(" ")[0])) is None:
+        return False
+    # machines count the crashes of applications' replicas only, and anew for each version
+    states = (state for state in records.states.values() if state.name == unit.name)
+    return not unit.application or any(state.crashes or state.error for state in states)
+
+
 def list_problems(
     records: ClusterRecords, applications: Sequence[ApplicationView], notices: Iterable[n.Notice], now: float
 ) -> list[Problem]:
@@ -93,8 +102,9 @@ def list_problems(
     found.update(_list_ended_units(records))
     plain = [one for one in stored_units(records, {""}) if not one.application]
     found.update(_list_replica_problems(records, "", list_replicas(records, plain)))
+    seen_now = {*found, *(notice.key for notice in n.of_units(records))}
     for notice in notices:
-        if notice.kind == "unit":  # it has the fix; and a unit that keeps crashing is up in between
+        if notice.kind == "unit" and (notice.key in seen_now or _may_last(records, notice)):  # it has the fix
             state = found[notice.key].state if notice.key in found else ""
             found[notice.key] = replace(_describe_notice(records, notice, is_wrong=True), state=state)
         elif notice.key not in found:
