@@ -10,7 +10,6 @@ import asyncio
 import logging
 import time
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import replace
 
 from ...common.unit.faults import DISK, KINDS, NETWORK, SYSTEMD
@@ -185,16 +184,11 @@ class Standbys:
                 return machine
         return ranked[0]
 
-    async def _await_cleanup(self, application: str) -> None:
-        """Return when no machine that may be the only one to fit is still removing what a move or restore has left."""
-        with suppress(TimeoutError):  # the copy then fails, and says why
-            async with asyncio.timeout(CLEANUP_SECONDS):
-                while is_waiting_for_cleanup(*self._look(application), self._leader.records):
-                    await self._leader.changed_since(self._leader.revision)
-
     async def copy(self, application: str) -> bool:
         """Bring an application's standby copy up to date, or record why not. Returns whether it has not failed."""
-        await self._await_cleanup(application)
+        await self._worker.wait_until(  # after that time the copy fails, and says why
+            lambda: not is_waiting_for_cleanup(*self._look(application), self._leader.records), CLEANUP_SECONDS
+        )
         users, own = self._look(application)
         if own is None:
             return True

@@ -11,6 +11,7 @@ import logging
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import reduce
 from typing import Any, TypeVar
@@ -106,6 +107,14 @@ class Worker:
             return task.result()
         finally:
             task.cancel()
+
+    async def wait_until(self, condition: Callable[[], object], seconds: float | None = None) -> bool:
+        """Return whether a condition on the registry has come to hold within so many seconds."""
+        with suppress(TimeoutError):  # the result says so
+            async with asyncio.timeout(seconds):
+                while not condition():
+                    await self.leader.changed_since(self.leader.revision)
+        return bool(condition())
 
     def lost(self, *machines: str) -> str:
         """Return a sentence if one of these machines is not present, else ""."""

@@ -228,7 +228,7 @@ async def make_backup(run: Run) -> None:
     """Back up all data of an application, and remove the backups that have expired."""
     await run.start_services()  # an earlier leader may have stopped them
     if run.operation.is_first:  # a volume has its id once it is confirmed
-        await run.wait_until(lambda: all(one.used for one in _list_recorded(run)), CONFIRMATION_SECONDS)
+        await run.worker.wait_until(lambda: all(one.used for one in _list_recorded(run)), CONFIRMATION_SECONDS)
     await run.await_release()
     if (settings := run.deployment.backup) is None:
         raise WorkError("it no longer asks for backups")

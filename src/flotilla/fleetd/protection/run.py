@@ -133,14 +133,6 @@ class Run:
         """Change fields of the operation."""
         await self.change(lambda record: replace(record, operation=replace(self.operation, **fields)))
 
-    async def wait_until(self, condition: Callable[[], object], seconds: float | None = None) -> bool:
-        """Return whether a condition on the registry has come to hold within so many seconds."""
-        with suppress(TimeoutError):  # the result says so
-            async with asyncio.timeout(seconds):
-                while not condition():
-                    await self.worker.leader.changed_since(self.worker.leader.revision)
-        return bool(condition())
-
     def _judge_stop(self) -> Clearance:
         return judge(self.records, Activity.STOP, [self.name])
 
@@ -148,7 +140,7 @@ class Run:
         """Return when no release is deployed or watched, which would take a stop for a failure."""
         if self._judge_stop().obstacle:
             await self.note(progress="Waiting for the end of the release")
-            await self.wait_until(lambda: not self._judge_stop().obstacle)
+            await self.worker.wait_until(lambda: not self._judge_stop().obstacle)
         await self.read_release()
 
     def list_units(self) -> list[Unit]:
@@ -188,7 +180,7 @@ class Run:
         """Return when none of the chosen units is a job in the middle of a run, however long that takes."""
         if running := self._list_running_jobs(choose()):
             await self.note(progress=f"Waiting for the end of the job {name_replica(self.name, running[0])}")
-            await self.wait_until(lambda: not self._list_running_jobs(choose()))
+            await self.worker.wait_until(lambda: not self._list_running_jobs(choose()))
 
     async def stop_services(self, choose: Callable[[], Iterable[Unit]] | None = None) -> None:
         """Stop all services, or the chosen units, each before those that it depends on. Running jobs may finish.
@@ -210,7 +202,7 @@ class Run:
                 replace(self.record, operation=operation), *clearance.guards
             ):
                 break
-        if not await self.wait_until(lambda: not self._list_running_jobs(units), JOB_FINISH_SECONDS):
+        if not await self.worker.wait_until(lambda: not self._list_running_jobs(units), JOB_FINISH_SECONDS):
             job = name_replica(self.name, self._list_running_jobs(units)[0])
             raise WorkError(f"the job {job} is still running: try again when it has ended")
         for step in reversed(self._list_steps(name for name in names if not name.endswith(".timer"))):
@@ -225,7 +217,7 @@ class Run:
             (one.drain_timeout + one.stop_timeout for one in self.deployment.services), default=0
         )
         await self._set_state(sorted({*names} - list_ended(self.records, names)), LOADED)
-        if not await self.wait_until(lambda: not list_running(self.records, names), seconds):
+        if not await self.worker.wait_until(lambda: not list_running(self.records, names), seconds):
             name = name_replica(self.deployment.name, list_running(self.records, names)[0])
             raise WorkError(f"{name} has not stopped within {seconds:.0f} s: see 'flotilla ps'")
 

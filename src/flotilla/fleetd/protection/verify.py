@@ -88,11 +88,11 @@ async def _clear(run: Run, admission: Admission) -> None:
         found = run.records.applications.get(name_clone(run.name))
         return found if found and found.clone and found.clone.verification else None
 
-    await run.wait_until(lambda: (one := find()) is None or not one.lock_holder)
+    await run.worker.wait_until(lambda: (one := find()) is None or not one.lock_holder)
     if clone := find():
         await remove_clone(admission, clone)
         await run.note(progress="Removing the clone")
-        await run.wait_until(lambda: (one := find()) is None or not one.active)
+        await run.worker.wait_until(lambda: (one := find()) is None or not one.active)
     if find():
         raise UntriedError(f"its clone is left: remove it with 'flotilla -p {name_clone(run.name)} down'")
     left = (one for one in run.records.volumes.values() if one.application == name_clone(run.name))
@@ -233,7 +233,7 @@ async def _start_clone(run: Run, admission: Admission, copy: RestorePlan) -> Non
         await _require_memory(run, await _unless_refused(name, admission.plan_seed(name, request, copy)))
     await _unless_refused(name, admission.store_release(name, request, await _mark_filled(run, copy)))
     await run.note(progress=f"Starting {copy.title} as the clone {name}")
-    await run.wait_until(lambda: not run.records.applications.get(name, Application(name)).active)
+    await run.worker.wait_until(lambda: not run.records.applications.get(name, Application(name)).active)
     if (status := run.records.applications.get(name, Application(name)).latest) is None:
         raise UntriedError("its clone was removed meanwhile: verify again")
     if status.state == ROLLED_BACK:
