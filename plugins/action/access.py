@@ -17,16 +17,9 @@ from ..plugin_utils._application import ClusterAction, Values
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
-from ...src.flotilla.messages.access import ALL, DEPLOY, ROLES, AccessList, Key, Limits
+from ...src.flotilla.messages.access import ALL, DEPLOY, AccessList, Key, Limits
 from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.plan.access.limits import parse_limits
-
-_KEY = {
-    "name": {"type": "str", "required": True},
-    "role": {"type": "str", "required": True, "choices": list(ROLES)},
-    "applications": {"type": "list", "elements": "str"},
-    "expires": {"type": "raw", "required": True},
-}
 
 
 def _read_key(given: Values) -> Key:
@@ -76,14 +69,6 @@ def _prepare_folder(folder: str) -> None:
 
 class ActionModule(ClusterAction):
     """The action that DOCUMENTATION of the module describes."""
-
-    OF_CONNECTION: t.ClassVar[tuple[str, ...]] = (*ClusterAction.OF_CONNECTION, "timeout")
-    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {
-        "keys": {"type": "list", "elements": "dict", "options": _KEY},
-        "grants": {"type": "dict"},
-        "limits": {"type": "dict"},
-        "directory": {"type": "path"},
-    }
 
     def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
         wanted = _read_list(asked, before := cluster.read_access())

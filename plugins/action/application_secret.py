@@ -32,13 +32,6 @@ def _read_change(asked: Values) -> SecretChange:
 class ActionModule(ApplicationAction):
     """The action that DOCUMENTATION of the module describes."""
 
-    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {
-        "values": {"type": "raw", "default": {}},
-        "generate": {"type": "list", "elements": "str", "default": []},
-        "absent": {"type": "list", "elements": "str", "default": []},
-        "wait": {"type": "bool", "default": True},
-    }
-
     def operate(self, cluster: Cluster, asked: Values, options: Options) -> dict[str, t.Any]:
         after, outcome = operations.change_secrets(cluster, asked["application"], _read_change(asked), options)
         release = describe_release(outcome) if outcome else {"changed": False, "release": 0}

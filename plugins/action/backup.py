@@ -22,13 +22,6 @@ from ...src.flotilla.messages.volumes import BACKUP
 class ActionModule(ClusterAction):
     """The action that DOCUMENTATION of the module describes."""
 
-    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {
-        "application": {"type": "str", "required": True},
-        "max_age": {"type": "float", "default": 600.0},
-        "verify": {"type": "bool", "default": False},
-        "timeout": {"type": "float", "default": 3600.0},
-    }
-
     def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
         name, deadline, is_dry = asked["application"], Deadline(asked["timeout"]), self._task.check_mode
         if not asked["max_age"] >= 0:

@@ -17,6 +17,7 @@ from ansible.plugins.action import ActionBase
 from ..module_utils._common.etcd_versions import minor_of
 from ..module_utils._common.layout import BUNDLE, BUNDLE_PYTHON, BUNDLES
 from ..plugin_utils import _bundle
+from ..plugin_utils._arguments import read_arguments
 from ..plugin_utils._variables import FOLDER
 
 #: Bytes that stay free on the host, for etcd and the journal.
@@ -84,7 +85,7 @@ class ActionModule(ActionBase):
         """Return what RETURN of the module describes. Raises AnsibleActionFail with one sentence."""
         action: t.Any = self  # ansible-core's plugins have no annotations
         super().run(tmp, task_vars)
-        _result, params = action.validate_argument_spec({"src": {"type": "str", "required": True}})
+        params = read_arguments(self)
         if not params["src"]:
             return {"changed": False}
         interpreter = action._templar.template(task_vars.get("ansible_python_interpreter", ""))

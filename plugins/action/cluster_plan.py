@@ -14,6 +14,7 @@ import typing as t
 from ansible.errors import AnsibleError
 from ansible.plugins.action import ActionBase
 
+from ..plugin_utils._arguments import read_arguments
 from ..plugin_utils._output import hidden
 from ..plugin_utils._plan import cluster, controller, etcd, fleetctl, preflight, tags
 from ..plugin_utils._plan.etcd_programs import describe_unobtainable
@@ -141,16 +142,7 @@ class ActionModule(ActionBase):
         """Return what RETURN of the module describes."""
         action: t.Any = self  # ansible-core's plugins have no annotations
         variables = task_vars or {}
-        _result, asked = action.validate_argument_spec(
-            {
-                "roles": {"type": "list", "elements": "str", "required": True},
-                "by_group": {"type": "bool", "default": False},
-                "upgrade": {"type": "bool", "default": False},
-                "only": {"type": "list", "elements": "str"},
-                "first_boot": {"type": "bool", "default": False},
-                "refuse": {"type": "bool", "default": True},
-            }
-        )
+        asked = read_arguments(self)
         if refused := preflight.strategy_refusal(action._task.get_play().strategy):
             return {"failed": True, "msg": refused}
         check_mode = bool(self._task.check_mode)

@@ -14,27 +14,10 @@ import typing as t
 from ansible.plugins.action import ActionBase
 
 from ..plugin_utils import _variables
+from ..plugin_utils._arguments import read_arguments
 from ..plugin_utils._output import hidden
 from ..plugin_utils._plan import controller, preflight
 from ..plugin_utils._plan.hosts import Cluster, Host, Write, Writing
-
-#: Files in plugin_utils/_plan, each with a function plan_NAME that decides
-ABOUT = [
-    *("cloud_config", "demo", "disaster_recovery", "discovery", "drain", "etcd_backup", "etcd_check", "etcd_recover"),
-    *("etcd_replace", "etcd_restore", "etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot", "packages"),
-    *(
-        "ports",
-        "quadlets",
-        "reboot",
-        "requirements",
-        "reset",
-        "revocation",
-        "rotation",
-        "secret_recovery",
-        "secret_rotation",
-    ),
-    *("groups", "secret_encryption", "service_packages", "site", "status", "untracked"),
-]
 
 
 class Hosts(dict[str, Host]):
@@ -69,15 +52,7 @@ class ActionModule(ActionBase):
         """Return what RETURN of the module describes."""
         action: t.Any = self  # ansible-core's plugins have no annotations
         variables = task_vars or {}
-        _result, asked = action.validate_argument_spec(
-            {
-                "about": {"type": "str", "required": True, "choices": ABOUT},
-                "given": {"type": "dict", "default": {}},
-                "gather": {"type": "list", "elements": "str"},
-                "begun": {"type": "bool"},
-                "refuse": {"type": "bool", "default": True},
-            }
-        )
+        asked = read_arguments(self)
         play = action._task.get_play()
         if action._task.run_once and (refused := preflight.strategy_refusal(play.strategy)):
             return {"failed": True, "msg": refused}
@@ -98,7 +73,7 @@ class ActionModule(ActionBase):
         if asked["gather"]:
             asked["given"] = {**asked["given"], "gathered": gathered(asked["gather"], variables)}
         try:
-            # what only this decision needs is loaded by nobody else
+            # Each choice is a file in _plan with a function plan_NAME. Nobody else loads what only it needs.
             decide = getattr(importlib.import_module(f"{controller.__package__}.{about}"), f"plan_{about}")
             plan = decide(host, hosts, disk, **asked["given"])
             writes = plan.writes if isinstance(plan, Writing) else []

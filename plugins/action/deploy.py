@@ -11,9 +11,7 @@ import json
 import os
 import typing as t
 
-from ansible.plugins.action import ActionBase
-
-from ..plugin_utils import _package  # noqa: F401  # pylint: disable=unused-import
+from ..plugin_utils._application import ClusterAction, Values
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
@@ -34,46 +32,11 @@ from ...src.flotilla.spec.deployment import Deployment
 from ...src.flotilla.spec.protection import SETTINGS, parse_duration
 from ...src.flotilla.spec.request import Policy
 from ..plugin_utils import _variables
-from ..plugin_utils._application import CONNECTION, ModuleTransport
 from ..plugin_utils._build import build_on_host
-from ..plugin_utils._output import progress
 from ..plugin_utils._plan.preflight import strategy_refusal
 
-ARGUMENTS: dict[str, dict[str, t.Any]] = {
-    "name": {"type": "str", "default": ""},
-    "compose": {"type": "list", "elements": "str", "default": []},
-    "compose_variables": {"type": "dict", "default": {}},
-    # the engine checks these, and shows no value that may be a password
-    "services": {"type": "list", "default": []},
-    "proxies": {"type": "list", "default": []},
-    "backup": {"type": "dict", "default": {}},
-    "verify": {"type": "dict", "default": {}},
-    "clone": {
-        "type": "dict",
-        "options": {
-            "source": {"type": "str", "required": True},
-            "lifetime": {"type": "str"},
-            "host": {"type": "str", "default": ""},
-            "allow": {"type": "list", "elements": "str", "default": []},
-        },
-    },
-    "state": {"type": "str", "choices": ["present", "absent"], "default": "present"},
-    "pull": {"type": "str", "choices": ["", "missing", "always", "never"], "default": ""},
-    "timeout": {"type": "int", "default": Policy.timeout},
-    "monitor": {"type": "int", "default": Policy.monitor},
-    "wait": {"type": "bool", "default": True},
-    "rollback": {"type": "bool", "default": True},
-    "allow_downtime": {"type": "bool", "default": False},
-    "new_volumes": {"type": "bool", "default": False},
-    "adopt": {"type": "bool", "default": False},
-    "build": {"type": "bool", "default": True},
-    "unavailable": {"type": "str", "choices": ["fail", "report"], "default": "fail"},
-    # the module fleet_request checks these
-    **{name: {"type": "raw"} for name in CONNECTION},
-}
 #: The options that say what runs, by the variables of role service for them.
 _LISTS = {"service_list": "services", "service_proxies": "proxies", "service_compose": "compose"}
-Values = t.Mapping[str, t.Any]
 
 
 def removed_by_misspelling(asked: Values, variables: t.Collection[str], plan: ReleasePlan) -> list[str]:
@@ -123,33 +86,26 @@ def diff_of(outcome: Outcome) -> list[dict[str, str]]:
     ]
 
 
-class ActionModule(ActionBase):
+class ActionModule(ClusterAction):
     """The action that DOCUMENTATION of the module describes."""
 
-    _supports_check_mode = True
-    _supports_diff = True
+    # the engine checks their entries, and shows no value that may be a password
+    OVERRIDES: t.ClassVar[dict[str, dict[str, t.Any]]] = {
+        "services": {"type": "list", "default": []},
+        "proxies": {"type": "list", "default": []},
+    }
 
-    def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:
-        """Return what RETURN of the module describes."""
-        result, variables = super().run(tmp, task_vars), task_vars or {}
-        action: t.Any = self  # ansible-core's plugins have no annotations
-        _validation, asked = action.validate_argument_spec(argument_spec=ARGUMENTS)
-        if self._task.run_once and (refused := strategy_refusal(action._task.get_play().strategy)):
-            return {**result, "failed": True, "msg": refused}
-        transport = ModuleTransport(
-            action, {key: asked[key] for key in CONNECTION if asked[key] is not None}, variables
-        )
+    def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
+        task: t.Any = self._task  # ansible-core's plugins have no annotations
+        if task.run_once and (refused := strategy_refusal(task.get_play().strategy)):
+            raise CtlError(refused)
         try:
-            with progress(self._task, variables):
-                outcome = self._deploy(asked, variables, cluster := Cluster(transport))
-                result |= self._result(outcome, outcome.try_addresses(cluster, bool(self._task.check_mode)), variables)
+            outcome = self._deploy(asked, self.variables, cluster)
+            return self._result(outcome, outcome.try_addresses(cluster, bool(task.check_mode)), self.variables)
         except UnreachableError as error:
-            return {**result, "failed": asked["unavailable"] == "fail", "unavailable": True, "msg": str(error)}
-        except (CtlError, OSError) as error:
-            return {**result, "failed": True, "msg": str(error)}
-        finally:
-            action._remove_tmp_path(action._connection._shell.tmpdir)
-        return {**result, "ansible_facts": transport.discovered} if transport.discovered else result
+            return {"failed": asked["unavailable"] == "fail", "unavailable": True, "msg": str(error)}
+        except OSError as error:
+            raise CtlError(str(error)) from None
 
     def _deploy(self, asked: Values, variables: Values, cluster: Cluster) -> Outcome:
         folder = os.fspath(variables.get("playbook_dir", "."))

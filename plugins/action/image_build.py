@@ -14,19 +14,12 @@ import typing as t
 from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
+from ..plugin_utils._arguments import read_arguments
 from ..plugin_utils._build import build_on_host, run_on_host
 
 # isort: split
 from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.spec.deployment import Build
-
-ARGUMENTS: dict[str, dict[str, t.Any]] = {
-    "name": {"type": "str", "required": True},
-    "src": {"type": "path", "required": True},
-    "dockerfile": {"type": "str", "default": "Dockerfile"},
-    "inline": {"type": "str", "default": ""},
-    "options": {"type": "list", "elements": "str", "default": []},
-}
 
 
 class ActionModule(ActionBase):
@@ -38,7 +31,7 @@ class ActionModule(ActionBase):
         """Return what RETURN of the module describes."""
         result = super().run(tmp, task_vars)
         action: t.Any = self  # ansible-core's plugins have no annotations
-        _validation, asked = action.validate_argument_spec(argument_spec=ARGUMENTS)
+        asked = read_arguments(self)
         name = shlex.quote(asked["name"])
         missing = bool(action._low_level_execute_command(f"docker image inspect {name}")["rc"])
         if self._task.check_mode:

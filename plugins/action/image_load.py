@@ -26,7 +26,6 @@ class ActionModule(ActionBase):
     """One call of the module where all is there, two and the archive where it is not."""
 
     _supports_check_mode = True
-    _supports_diff = True
 
     def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:
         """Return what RETURN of the module describes."""

@@ -12,15 +12,10 @@ from pathlib import Path
 
 from ansible.plugins.action import ActionBase
 
+from ..plugin_utils._arguments import read_arguments
 from ..plugin_utils._localhosts.plan import HostsError
 from ..plugin_utils._molecule import machines
 from ..plugin_utils._molecule.display import Shown
-
-ARGUMENTS: dict[str, dict[str, t.Any]] = {
-    "name": {"type": "list", "elements": "str", "required": True},
-    "state": {"type": "str", "required": True, "choices": ["killed", "started"]},
-    "files": {"type": "path"},
-}
 
 
 class ActionModule(ActionBase):
@@ -32,8 +27,7 @@ class ActionModule(ActionBase):
     def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:
         """Return what RETURN of the module describes."""
         result = super().run(tmp, task_vars)
-        action: t.Any = self  # ansible-core's plugins have no annotations
-        _validation, asked = action.validate_argument_spec(ARGUMENTS)
+        asked = read_arguments(self)
         try:
             switched = self._switch(asked, (task_vars or {})["hostvars"])
         except (HostsError, OSError) as error:

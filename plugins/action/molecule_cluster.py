@@ -12,6 +12,7 @@ import typing as t
 
 from ansible.plugins.action import ActionBase
 
+from ..plugin_utils._arguments import read_arguments
 from ..plugin_utils._localhosts.plan import HostsError
 from ..plugin_utils._molecule import steps
 from ..plugin_utils._molecule.display import Shown
@@ -41,10 +42,7 @@ class ActionModule(ActionBase):
     def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:
         """Return what RETURN of the module describes."""
         result = super().run(tmp, task_vars)
-        action: t.Any = self  # ansible-core's plugins have no annotations
-        _validation, asked = action.validate_argument_spec(
-            {"step": {"type": "str", "required": True, "choices": [*STEPS, "check"]}}
-        )
+        asked = read_arguments(self)
         try:
             scenario = Scenario.of(os.environ)
             if asked["step"] == "check":

@@ -32,7 +32,6 @@ class ActionModule(ActionBase):
     """Runs the module and completes its answer."""
 
     _supports_check_mode = True
-    _supports_diff = True
 
     def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:
         """Return what RETURN of the module describes."""

@@ -21,10 +21,6 @@ from ...src.flotilla.messages.service_names import choose_services, name_replica
 class ActionModule(ApplicationAction):
     """The action that DOCUMENTATION of the module describes."""
 
-    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {
-        "services": {"type": "list", "elements": "str", "default": []},
-    }
-
     def operate(self, cluster: Cluster, asked: Values, options: Options) -> dict[str, t.Any]:
         state = cluster.state(name := asked["application"])
         seconds = max(options.policy.timeout, state.release.timeout)

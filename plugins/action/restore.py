@@ -42,14 +42,6 @@ def _is_restored(plan: RestorePlan, statuses: t.Sequence[VolumeStatus]) -> bool:
 class ActionModule(ClusterAction):
     """The action that DOCUMENTATION of the module describes."""
 
-    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {
-        "application": {"type": "str", "required": True},
-        "time": {"type": "str"},
-        "source": {"type": "str", "default": ""},
-        "volumes": {"type": "list", "elements": "str", "default": []},
-        "timeout": {"type": "float", "default": 3600.0},
-    }
-
     def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
         name, source, deadline = asked["application"], asked["source"], Deadline(asked["timeout"])
         until = _parse_time(asked["time"]) if asked["time"] else 0

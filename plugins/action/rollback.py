@@ -26,12 +26,6 @@ class _Agreeing(Observer):
 class ActionModule(ApplicationAction):
     """The action that DOCUMENTATION of the module describes."""
 
-    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {
-        "release": {"type": "int"},
-        "force": {"type": "bool", "default": False},
-        "wait": {"type": "bool", "default": True},
-    }
-
     def operate(self, cluster: Cluster, asked: Values, options: Options) -> dict[str, t.Any]:
         if asked["release"] is not None and asked["release"] < 1:
             raise CtlError(f"release is {asked['release']}: give a number from 'flotilla history', or leave it out")

@@ -21,11 +21,6 @@ from ...src.flotilla.messages.service_names import choose_services, require_appl
 class ActionModule(ApplicationAction):
     """The action that DOCUMENTATION of the module describes."""
 
-    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {
-        "replicas": {"type": "dict", "required": True},
-        "wait": {"type": "bool", "default": True},
-    }
-
     def operate(self, cluster: Cluster, asked: Values, options: Options) -> dict[str, t.Any]:
         given = {str(name): str(count) for name, count in asked["replicas"].items()}
         if not given or not all(count.isascii() and count.isdigit() for count in given.values()):

@@ -60,15 +60,6 @@ def _have(cluster: Cluster, asked: Values, deadline: Deadline, check_mode: bool)
 class ActionModule(ClusterAction):
     """The action that DOCUMENTATION of the module describes."""
 
-    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {
-        "name": {"type": "str", "required": True},
-        "machine": {"type": "str"},
-        "source": {"type": "str", "default": ""},
-        "copy_of": {"type": "str"},
-        "state": {"type": "str", "choices": ["present", "absent"], "default": "present"},
-        "timeout": {"type": "float", "default": 3600.0},
-    }
-
     def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
         name, deadline = asked["name"], Deadline(asked["timeout"])
         if asked["copy_of"] and not asked["machine"]:

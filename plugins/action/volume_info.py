@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import typing as t
 
-from ..plugin_utils._application import CONNECTION, ClusterAction, Values
+from ..plugin_utils._application import ClusterAction, Values
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
@@ -17,12 +17,6 @@ from ...src.flotilla.messages.volumes import VolumeList
 
 class ActionModule(ClusterAction):
     """The action that DOCUMENTATION of the module describes."""
-
-    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {
-        "application": {"type": "str"},
-        "refresh": {"type": "bool", "default": False},
-    }
-    OF_CONNECTION = (*CONNECTION, "timeout")
 
     def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
         listing = cluster.take_inventory() if asked["refresh"] else VolumeList(tuple(cluster.volume_statuses()))

@@ -10,6 +10,7 @@ import typing as t
 
 from ansible.plugins.action import ActionBase
 
+from ..plugin_utils._arguments import read_arguments
 from ..plugin_utils._output import progress
 
 
@@ -21,8 +22,6 @@ class ActionModule(ActionBase):
     def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:
         """Return the result of the other module."""
         action: t.Any = self  # ansible-core's plugins have no annotations
-        _result, asked = action.validate_argument_spec(
-            {"module": {"type": "str", "required": True}, "options": {"type": "dict", "default": {}}}
-        )
+        asked = read_arguments(self)
         with progress(self._task, task_vars):
             return dict(action._execute_module(asked["module"], asked["options"], task_vars=task_vars))

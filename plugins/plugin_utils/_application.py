@@ -19,9 +19,11 @@ from ...src.flotilla.deploy.apply import Options, Outcome
 from ...src.flotilla.messages.errors import CtlError, UnreachableError
 from ...src.flotilla.plan.validation import name_errors
 from ...src.flotilla.spec.request import Policy
+from ._arguments import read_arguments, read_options
 from ._output import progress
 
-CONNECTION = ("endpoint", "ca_cert", "client_cert", "client_key", "request_timeout")
+#: Options of the module fleet_request. Most actions have a ``timeout`` of their own.
+CONNECTION = ("endpoint", "ca_cert", "client_cert", "client_key", "request_timeout", "timeout")
 Values = t.Mapping[str, t.Any]
 
 
@@ -58,11 +60,13 @@ def describe_release(outcome: Outcome) -> dict[str, t.Any]:
 
 
 class ClusterAction(ActionBase):
-    """An action that talks to fleet's API. ``ARGUMENTS`` has its options beside those of the connection."""
+    """An action that talks to fleet's API.
 
-    ARGUMENTS: t.ClassVar[dict[str, dict[str, t.Any]]] = {}
-    SHARED: t.ClassVar[dict[str, dict[str, t.Any]]] = {}
-    OF_CONNECTION: t.ClassVar[tuple[str, ...]] = CONNECTION
+    :ivar variables: those of the task
+    """
+
+    #: Options that the action checks in another way than its module documents.
+    OVERRIDES: t.ClassVar[dict[str, dict[str, t.Any]]] = {}
     _supports_check_mode = True
 
     def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
@@ -71,18 +75,16 @@ class ClusterAction(ActionBase):
 
     def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:
         """Return what RETURN of the module describes."""
-        result, variables = super().run(tmp, task_vars), task_vars or {}
+        result, self.variables = super().run(tmp, task_vars), task_vars or {}
         action: t.Any = self  # ansible-core's plugins have no annotations
-        # the module fleet_request checks those of the connection
-        connection = {name: {"type": "raw"} for name in self.OF_CONNECTION}
-        _validation, asked = action.validate_argument_spec(
-            argument_spec={**self.SHARED, **connection, **self.ARGUMENTS}
-        )
-        transport = ModuleTransport(
-            action, {key: asked[key] for key in self.OF_CONNECTION if asked[key] is not None}, variables
-        )
+        options = read_options(self)
+        # the module fleet_request checks these
+        connection = {name: {"type": "raw"} for name in CONNECTION if name not in options}
+        asked = read_arguments(self, {**connection, **options, **self.OVERRIDES})
+        given = {name: asked[name] for name in connection if asked[name] is not None}
+        transport = ModuleTransport(action, given, self.variables)
         try:
-            with progress(self._task, variables):
+            with progress(self._task, self.variables):
                 result |= self.act(Cluster(transport), asked)
         except CtlError as error:
             return {**result, "failed": True, "msg": str(error)}
@@ -93,11 +95,6 @@ class ClusterAction(ActionBase):
 
 class ApplicationAction(ClusterAction):
     """An action on the application of the option ``application``."""
-
-    SHARED: t.ClassVar[dict[str, dict[str, t.Any]]] = {
-        "application": {"type": "str", "required": True},
-        "timeout": {"type": "int", "default": Policy.timeout},
-    }
 
     def operate(self, cluster: Cluster, asked: Values, options: Options) -> dict[str, t.Any]:
         """Return the task's result. Raises CtlError."""
