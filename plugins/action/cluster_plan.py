@@ -155,7 +155,7 @@ class ActionModule(ActionBase):
             ordered=action._task.get_play().order in (None, "inventory"),
         )
         inspected = (hosts.hosts[name] for name in (variables["inventory_hostname"], *hosts.playing))
-        store = next((controller.store_of(one.values, variables, self._loader) for one in inspected if one.facts), None)
+        store = next((controller.store_of(one.values, variables) for one in inspected if one.facts), None)
         disk = controller.Disk(variables.get("playbook_dir", "."), not check_mode, store)
         current = "" if asked["by_group"] else variables["inventory_hostname"]
         options = etcd.Options(asked["upgrade"], asked["only"] or None, asked["first_boot"], not asked["refuse"])

@@ -68,7 +68,7 @@ class ActionModule(ActionBase):
         playing = variables["ansible_play_hosts"]
         others = Hosts(host, variables["hostvars"])
         hosts = Cluster(others, variables["groups"], playing, check_mode=check_mode, pattern=play.hosts)
-        store = controller.store_of(values, variables, self._loader)
+        store = controller.store_of(values, variables)
         disk = controller.Disk(variables.get("playbook_dir", "."), keep=not check_mode, store=store)
         if asked["gather"]:
             asked["given"] = {**asked["given"], "gathered": gathered(asked["gather"], variables)}

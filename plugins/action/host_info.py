@@ -36,7 +36,7 @@ class ActionModule(ActionBase):
         option = {"directory": values["pki_host_directory"]}
         if variables["inventory_hostname"] in variables["groups"].get(values["etcd_group"], ()):
             option["etcd_port"] = values["etcd_client_port"]
-            store = store_of(values, variables, self._loader)
+            store = store_of(values, variables)
             # The preflight reads the file, too, and says what is wrong with it.
             with contextlib.suppress(OSError, ValueError):
                 option["root_password"] = store.read(store.path(f"{USERS}/{secrets.ROOT}")).decode().strip()

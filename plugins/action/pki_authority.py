@@ -22,6 +22,7 @@ from ..module_utils._pki import host as _pki_host
 from ..plugin_utils._plan import host_keys
 from ..plugin_utils._plan.pki import OF_CLUSTER, is_ending
 from ..plugin_utils._store import Store
+from ..plugin_utils._vault import list_passwords
 
 try:
     from cryptography import x509
@@ -279,7 +280,7 @@ class ActionModule(ActionBase):
             given=params["secrets"],
             read_only=params["read_only"],
             in_awx=Store.is_awx(task_vars or {}),
-            loader=self._loader,
+            vault_passwords=list_passwords,
         )
         try:
             with contextlib.ExitStack() as held:

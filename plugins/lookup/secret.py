@@ -63,7 +63,7 @@ class LookupModule(LookupBase):
         values, _errors = _variables.read(
             given, lambda known: templar.copy_with_new_env(available_variables=known).template
         )
-        store = store_of(values, given, self._loader)
+        store = store_of(values, given)
         try:
             return [store.read(store.path(name)).decode().rstrip() for name in terms]
         except (OSError, ValueError) as error:

@@ -89,7 +89,7 @@ class Store:
     :ivar given: pki_secrets
     :ivar read_only: pki_read_only
     :ivar in_awx: whether the play runs in a copy of the project that is deleted afterwards
-    :ivar loader: the DataLoader of a plugin, which has the vault passwords
+    :ivar vault_passwords: returns those of the run
     """
 
     directory: str = ""
@@ -98,7 +98,7 @@ class Store:
     given: t.Mapping[str, t.Any] = dataclasses.field(default_factory=dict, repr=False)
     read_only: bool | None = None
     in_awx: bool = False
-    loader: t.Any = None
+    vault_passwords: t.Callable[[], list[Password]] = list
 
     @staticmethod
     def is_awx(variables: t.Container[str]) -> bool:
@@ -126,13 +126,10 @@ class Store:
         # lookups strip the last line break, which hosts have
         return {self.path(name): (text and f"{text.rstrip()}\n").encode() for name, text in texts.items()}
 
-    def _vault_passwords(self) -> list[Password]:
-        return _vault.list_passwords(self.loader) if self.loader else []
-
     def _passwords(self) -> t.Iterator[Password]:
         if self.passphrase:
             yield Password(PASSPHRASE_ID, self.passphrase.encode())
-        yield from self._vault_passwords()
+        yield from self.vault_passwords()
 
     def _decrypt(self, path: str, content: bytes) -> tuple[bytes, Password]:
         for password in self._passwords():
@@ -182,7 +179,7 @@ class Store:
         return next(self._passwords()) if self.passphrase else self._chosen_vault_password()
 
     def _chosen_vault_password(self) -> Password | None:
-        passwords = self._vault_passwords()
+        passwords = self.vault_passwords()
         label = _vault.read_encrypt_identity() if passwords else ""
         chosen = [one for one in passwords if one.label == label or not label]
         if passwords and len({one.secret for one in chosen}) != 1:

@@ -11,6 +11,7 @@ import dataclasses
 import typing as t
 
 from ansible.errors import AnsibleError
+from ansible.parsing import vault
 from ansible.template import Templar, trust_as_template
 
 
@@ -22,15 +23,15 @@ class Password:
     secret: bytes = dataclasses.field(repr=False)
 
 
-def list_passwords(loader: t.Any) -> list[Password]:
-    """Return the vault passwords that the run was given, from the DataLoader of a plugin. Raises ValueError.
+def list_passwords() -> list[Password]:
+    """Return the vault passwords that the run was given. Raises ValueError.
 
-    This is the collection's only use of ansible-core's private API. The public one decrypts with these passwords, but
-    encrypts only with one that the caller has, and ``ansible-vault`` would not know what ``--ask-vault-pass`` has read.
+    The filter ``vault`` encrypts only with a password that the caller has, and ``ansible-vault`` would not know what
+    ``--ask-vault-pass`` has read. The context's names are public, but ansible-core's manual does not have them.
     """
     try:
-        return [Password(str(label), bytes(secret.bytes)) for label, secret in loader._vault.secrets or ()]
-    except (AttributeError, TypeError) as error:
+        return [Password(str(label), bytes(one.bytes)) for label, one in vault.VaultSecretsContext.current().secrets]
+    except (AttributeError, ReferenceError, TypeError) as error:
         raise ValueError(
             f"this version of ansible-core has changed how plugins use ansible-vault ({error}): update the collection"
             " flotilla.cluster, or use a version of ansible-core that its docs/support.md names"

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 
 
-"""The collection uses ansible-core's API for plugins, and beyond it only reads the vault passwords of a run."""
+"""The collection uses ansible-core's API for plugins, and none of its private names."""
 
 import ast
 import re
@@ -14,7 +14,7 @@ import pytest
 
 PLUGINS = Path(__file__).resolve().parents[2] / "plugins"
 PUBLIC_MODULES = re.compile(
-    r"ansible\.(errors|module_utils|release|template|utils\.(display|unsafe_proxy|vars)"
+    r"ansible\.(errors|module_utils|parsing\.vault|release|template|utils\.(display|unsafe_proxy|vars)"
     r"|plugins\.(action|callback|connection|filter|inventory|lookup))(\.[A-Za-z]\w*)*"
 )
 """What Ansible's guide for developers and its own plugins use."""
@@ -49,9 +49,9 @@ def private_uses(source: str) -> Iterator[str]:
                 yield node.attr
 
 
-def test_only_the_vault_passwords_come_from_the_private_api() -> None:
+def test_nothing_comes_from_the_private_api() -> None:
     found = {path: uses for path in PLUGINS.rglob("*.py") if (uses := sorted(set(private_uses(path.read_text()))))}
-    assert found == {PLUGINS / "plugin_utils/_vault.py": ["_vault"]}
+    assert found == {}
 
 
 @pytest.mark.parametrize(

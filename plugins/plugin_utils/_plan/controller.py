@@ -25,6 +25,7 @@ from ansible.plugins.filter.core import comment
 from ...module_utils._digest import sha256_of
 from .._store import Store, is_writable
 from .._variables import FOLDER
+from .._vault import list_passwords
 from .hosts import Hide, Values, Write
 from .secrets import LENGTH, directory
 
@@ -65,12 +66,11 @@ def unreadable(error: OSError | ValueError) -> str:
     return f"the controller cannot read what it needs: {where}"
 
 
-def store_of(values: Values, variables: Values, loader: t.Any) -> Store:
+def store_of(values: Values, variables: Values) -> Store:
     """Return the cluster's secrets on the controller.
 
     :arg values: those of the roles' variables for one host
     :arg variables: of the task
-    :arg loader: the DataLoader of the plugin
     """
     here = variables.get("playbook_dir", ".")
     return Store(
@@ -80,7 +80,7 @@ def store_of(values: Values, variables: Values, loader: t.Any) -> Store:
         given=values["pki_secrets"],
         read_only=values["pki_read_only"],
         in_awx=Store.is_awx(variables),
-        loader=loader,
+        vault_passwords=list_passwords,
     )
 
 

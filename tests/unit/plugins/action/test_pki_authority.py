@@ -12,6 +12,7 @@ import types
 
 import pytest
 from ansible.errors import AnsibleActionFail
+from ansible.parsing.vault import VaultSecretsContext
 from ansible_collections.flotilla.cluster.plugins.action import pki_authority, pki_request
 from ansible_collections.flotilla.cluster.plugins.action.pki_authority import ActionModule
 from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as _pki
@@ -31,8 +32,9 @@ def folder(tmp_path):
 
 
 @pytest.fixture
-def run(folder):
-    """Runs the action with these options."""
+def run(folder, monkeypatch):
+    """Runs the action with these options, in a run without vault passwords."""
+    monkeypatch.setattr(VaultSecretsContext, "_current", VaultSecretsContext([]))
 
     def act(check_mode=False, **options):
         task = types.SimpleNamespace(

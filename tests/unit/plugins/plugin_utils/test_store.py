@@ -9,10 +9,8 @@ from __future__ import annotations
 
 import os
 import subprocess
-import types
 
 import pytest
-from ansible.parsing.dataloader import DataLoader
 from ansible.parsing.vault import VaultLib, VaultSecret
 from ansible_collections.flotilla.cluster.plugins.plugin_utils import _vault
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import untracked
@@ -20,10 +18,8 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller 
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._store import Store
 
 
-def loader_with(*labels):
-    loader = DataLoader()
-    loader.set_vault_secrets([(label, VaultSecret(f"password of {label}".encode())) for label in labels])
-    return loader
+def passwords_of(*labels):
+    return lambda: [_vault.Password(label, f"password of {label}".encode()) for label in labels]
 
 
 @pytest.fixture
@@ -55,7 +51,7 @@ def test_git_takes_no_plain_secret_and_no_copy_of_one(tmp_path, added):
     assert added() == {"pki/a-ca.crt"}
 
 
-@pytest.mark.parametrize("password", [{"passphrase": "open sesame"}, {"loader": loader_with("team")}])
+@pytest.mark.parametrize("password", [{"passphrase": "open sesame"}, {"vault_passwords": passwords_of("team")}])
 def test_with_a_password_secrets_are_encrypted_from_the_start_and_git_takes_them(tmp_path, added, password):
     store = Store(str(tmp_path), **password)
     fill(store)
@@ -101,7 +97,7 @@ def test_git_takes_no_token_and_no_document(tmp_path, added):
 
 
 def test_of_several_vault_passwords_the_user_chooses(tmp_path, monkeypatch):
-    store = Store(str(tmp_path), loader=loader_with("test", "production"))
+    store = Store(str(tmp_path), vault_passwords=passwords_of("test", "production"))
     path = store.path("etcd-users/root")
     assert "ANSIBLE_VAULT_ENCRYPT_IDENTITY" in store.refusal(path)
     monkeypatch.setenv("ANSIBLE_VAULT_ENCRYPT_IDENTITY", "production")
@@ -137,8 +133,9 @@ def test_variables_take_the_place_of_files_wherever_passwords_are_kept(tmp_path)
     assert store.read(str(tmp_path / "users/root")) == b"given\n"
 
 
-def test_an_ansible_core_that_has_changed_gives_a_sentence_and_no_plain_secret(tmp_path):
-    store = Store(str(tmp_path), loader=types.SimpleNamespace())
+def test_an_ansible_core_that_has_changed_gives_a_sentence_and_no_plain_secret(tmp_path, monkeypatch):
+    monkeypatch.delattr("ansible.parsing.vault.VaultSecretsContext")
+    store = Store(str(tmp_path), vault_passwords=_vault.list_passwords)
     assert "this version of ansible-core has changed" in store.refusal(store.path("etcd-users/root"))
 
 

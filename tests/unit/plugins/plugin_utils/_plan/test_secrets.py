@@ -17,8 +17,7 @@ import shutil
 from pathlib import Path
 
 import pytest
-from ansible.parsing.dataloader import DataLoader
-from ansible.parsing.vault import VaultLib, VaultSecret
+from ansible.parsing.vault import VaultLib, VaultSecret, VaultSecretsContext
 from ansible_collections.flotilla.cluster.plugins.action.pki_authority import Authorities
 from ansible_collections.flotilla.cluster.plugins.module_utils._host import credentials
 from ansible_collections.flotilla.cluster.plugins.plugin_utils import _variables
@@ -34,6 +33,7 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import (
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Write
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._store import Store
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._vault import list_passwords
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import WarmDisk, host
 
 NAMES = ("core-01", "core-02", "core-03")
@@ -378,17 +378,16 @@ def test_a_plain_folder_is_encrypted_later(world):
     assert world.secrets() == before
 
 
-def test_an_encrypted_folder_is_read_and_stays_encrypted(world):
+def test_an_encrypted_folder_is_read_and_stays_encrypted(world, monkeypatch):
     passwords = [("other", VaultSecret(b"not this one")), ("team", VaultSecret(b"open sesame"))]
     before = world.secrets()
     for path in world.files():
         path.write_bytes(VaultLib().encrypt(path.read_bytes(), passwords[1][1], "team"))
-    loader = DataLoader()
-    world.store = Store(str(world.pki), loader=loader)
-    loader.set_vault_secrets(passwords[:1])
+    world.store = Store(str(world.pki), vault_passwords=list_passwords)
+    monkeypatch.setattr(VaultSecretsContext, "_current", VaultSecretsContext(passwords[:1]))
     with pytest.raises(ValueError, match=r"is encrypted with ansible-vault, and no vault password .* --ask-vault-pass"):
         world.problems()
-    loader.set_vault_secrets(passwords)
+    VaultSecretsContext.current().secrets = passwords
     world.site()
     assert world.secrets() == before
     disk = world.disk()
