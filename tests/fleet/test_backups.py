@@ -26,6 +26,7 @@ from flotilla.messages.volumes import MoveRequest
 
 WEB, SITE, READER, JOB = "shop-web@1.service", "shop-site@1.service", "shop-reader@1.service", "shop-job.service"
 FREEZE, SAVE = ("a", "freeze-volumes", False), ("a", "save-volumes", False)
+SERVE = ("a", "serve", False)
 SERVICES = {
     "db": {"image": "db", "volumes": ["data:/data"]},
     "web": {"image": "web", "depends_on": ["db"]},
@@ -195,13 +196,17 @@ def test_a_backup_that_is_not_proved_is_shown_as_no_success(saved: Shop) -> None
 
 def test_files_that_have_no_copy_and_keep_changing_are_saved_again_at_rest(saved: Shop, monkeypatch) -> None:
     cluster, answer, proved = saved.cluster, saved.cluster._pretend, saved.cluster.verdict
+    down = []
 
     def answer_without_room(machine, call):
         cluster.verdict = Verdict(Finding.UNKNOWN, "db changed") if DB in cluster.machines[0].systemd.active else proved
+        if call.name == "save-volumes":
+            down.append({DB, WEB, SITE, READER}.difference(*(one.systemd.active for one in cluster.machines)))
         return ("shop_data",) if call.name == "freeze-volumes" else answer(machine, call)
 
     monkeypatch.setattr(cluster, "_pretend", answer_without_room)
     saved.ok("backup")
+    assert down == [set(), {DB, WEB}], "the writer and what depends on it"
     assert (cluster.backups[-1].method, cluster.backups[-1].verdict.is_proved, list_down(saved)) == (
         "stop",
         True,
@@ -215,13 +220,27 @@ def test_a_backup_of_protocol_2_has_no_verdict_and_no_doubt() -> None:
     assert (backup.verdict, backup.volumes[0].doubt, backup.describe()["method"]) == (None, "", "stop")
 
 
-def test_a_volume_does_not_enter_the_pool_during_its_move(saved: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    cluster, answer = saved.cluster, saved.cluster._pretend
-    entering = {"shop_data": True}
-    monkeypatch.setattr(
-        cluster, "_pretend", lambda at, call: entering if call.name == "prepare-freeze" else answer(at, call)
-    )
-    cluster.held.add(("a", "serve", False))
+def list_places(shop: Shop) -> list[str]:
+    return [one["machine"] for one in list_rows(shop).values() if not one["copy_of"]]
+
+
+def test_a_backup_waits_for_a_move(saved: Shop) -> None:
+    cluster = saved.cluster
+    cluster.held.add(SERVE)
     cluster.run(cluster.api.volumes.move(MoveRequest("shop_data", "a" * 32)))
     cluster.tasks.clear()
-    assert ("is moving" in saved.refused("backup"), FREEZE in cluster.tasks, list_down(saved)) == (True, False, set())
+    cluster.call(lambda: asyncio.get_running_loop().call_later(20, cluster.held.clear))
+    saved.ok("backup")
+    assert (FREEZE in cluster.tasks, cluster.backups[-1].volumes[0].machine == "a" * 32) == (False, False)
+
+
+@pytest.mark.parametrize("held", [FREEZE, SAVE])
+def test_a_drain_waits_for_a_backup_and_its_pause(saved: Shop, held) -> None:
+    cluster = saved.cluster
+    cluster.unpooled = {"shop_data"}
+    with holding(saved, "backup", held):
+        cluster.run(cluster.api.volumes.drain("a" * 32))
+        time.sleep(20)
+        assert (SERVE in cluster.tasks, list_rows(saved)["shop_data"]["error"]) == (False, "")
+    assert (read_record(saved).get_error("backup"), len(cluster.backups)) == ("", 2)
+    wait("the move", SECONDS, lambda: list_places(saved) != ["core-a"] and not list_down(saved))

@@ -44,6 +44,7 @@ UNDER_WAY = {
     "backup": operation("backup"),
     "verify": operation("verify-standby"),
     "check": operation("check"),
+    "saving": operation("backup", is_saving=True),
     "stopped": operation("backup", stopped=("shop-db@1.service",)),
     "migrate": operation("migrate"),
     "restore": operation("restore"),
@@ -55,22 +56,24 @@ UNDER_WAY = {
 }
 #: For each of UNDER_WAY: "." may begin, "w" waits, "R" is refused.
 EXPECTED = {
-    Activity.PLAN: ". .. .... .... . RR",
-    Activity.RELEASE: ". R. ...R ..RR . RR",
-    Activity.DOWN: ". R. ...R ..RR . ..",
-    Activity.UPKEEP: ". .. wwww wwww . ..",
-    Activity.UNASKED: ". ww wwww wwww w ww",
-    Activity.MIGRATE: ". .. .... wwww . ..",
-    Activity.RESTORE: ". .. .... ...w . RR",
-    Activity.STOP: ". ww .... .... . ..",
-    Activity.MOVE: ". R. ...R ..RR . RR",
-    Activity.OWN_MOVE: ". ww ...w ..ww . ww",
-    Activity.FAULT_FAILOVER: ". ww .... .... . ww",
-    Activity.RESCUE: ". .. .... .... . ww",
-    Activity.REMOVE_VOLUME: ". .. ...R ..RR . RR",
-    Activity.FIRST_COPY: ". ww ...w ..ww . ww",
-    Activity.DROP_SNAPSHOTS: ". ww .... .... . ww",
-    Activity.CLONE: ". .. ...R ..RR . RR",
+    Activity.PLAN: ". .. ..... .... . RR",
+    Activity.RELEASE: ". R. ....R ..RR . RR",
+    Activity.DOWN: ". R. ....R ..RR . ..",
+    Activity.UPKEEP: ". .. wwwww wwww . ..",
+    Activity.UNASKED: ". ww wwwww wwww w ww",
+    Activity.MIGRATE: ". .. ..... wwww . ..",
+    Activity.RESTORE: ". .. ..... ...w . RR",
+    Activity.STOP: ". ww ..... .... . ..",
+    Activity.SAVE: ". .. ..... .... . ww",
+    Activity.MOVE: ". R. ..... ..RR . RR",
+    Activity.COPY: ". .. ...ww .... . ..",
+    Activity.OWN_MOVE: ". ww ....w ..ww . ww",
+    Activity.FAULT_FAILOVER: ". ww ..... .... . ww",
+    Activity.RESCUE: ". .. ..... .... . ww",
+    Activity.REMOVE_VOLUME: ". .. ....R ..RR . RR",
+    Activity.FIRST_COPY: ". ww ....w ..ww . ww",
+    Activity.DROP_SNAPSHOTS: ". ww ..... .... . ww",
+    Activity.CLONE: ". .. ....R ..RR . RR",
 }
 
 
@@ -123,7 +126,7 @@ def test_a_release_is_refused_for_a_move_that_begins_after_it_was_planned(with_d
     assert len(cluster.history().releases) == 1
 
 
-@pytest.mark.parametrize(("other", "words"), [("release", "is being deployed"), ("stopped", "is stopped for a backup")])
+@pytest.mark.parametrize(("other", "words"), [("release", "is being deployed"), ("staged", "is stopped for a restore")])
 def test_a_move_is_refused_for_what_begins_after_it_was_planned(with_data, monkeypatch, other, words):
     cluster, volume, read_records = with_data.cluster, read_volume(with_data), VolumeStore.read_records
     for machine in cluster.machines:  # a leader would carry the other one out

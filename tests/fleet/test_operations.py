@@ -124,7 +124,8 @@ def test_the_next_leader_finishes_an_operation(saved: Shop, kind: str, call: Tas
     saved.cluster.unpooled = {"shop_data"}
     with holding(saved, kind, call):
         assert {name in saved.cluster.running() for name in (DB, WEB)} == {runs}
-        for words in () if runs else (["up"], ["down"], ["volume", "move", "shop_data"]):
+        moves = [["volume", "move", "shop_data"]] if kind == "restore" else []  # one waits for a backup
+        for words in () if runs else (["up"], ["down"], *moves):
             assert f"is stopped for a {kind}" in saved.refused(*words)
         (leader,) = (one for one in saved.cluster.machines if one.leader.leading)
         saved.cluster.run(leader.leader.resign())

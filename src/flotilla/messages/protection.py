@@ -260,6 +260,7 @@ class Operation:
     :ivar result: what it has done, a sentence each
     :ivar unasked_since: for a verification that nobody has asked for, when the cluster first tried to make it; else 0
     :ivar is_first: whether it is a backup that a release has brought about, before its time
+    :ivar is_saving: whether it is a backup that has got its turn, so that later moves wait for its end
     :ivar has_paused: whether it is a backup that has stopped services
     :ivar verdict: of the backup that it has made
     """
@@ -277,6 +278,7 @@ class Operation:
     result: tuple[str, ...] = ()
     unasked_since: float = 0.0
     is_first: bool = False
+    is_saving: bool = False
     has_paused: bool = False
     verdict: Verdict | None = None
 

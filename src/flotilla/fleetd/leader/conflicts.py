@@ -41,8 +41,12 @@ class Running(Enum):
     """One that another restore may take the place of."""
     FIRM_RESTORE = auto()
     """One that has replaced the records, or is of volumes without an application: each may be somebody else's."""
+    SAVE = auto()
+    """A backup has got its turn, and needs the volumes where they are."""
+    PAUSE = auto()
+    """A backup has stopped services."""
     STOP = auto()
-    """An operation has stopped the services, or has staged data for them."""
+    """Another operation has stopped the services, or has staged data for them."""
     MOVE = auto()
     """Of any kind, also a failover."""
 
@@ -62,8 +66,12 @@ class Activity(Enum):
     RESTORE = auto()
     STOP = auto()
     """An operation stops the services."""
+    SAVE = auto()
+    """A backup takes its turn."""
     MOVE = auto()
-    """One that a person or a playbook has asked for."""
+    """One that a person or a playbook has asked for is recorded."""
+    COPY = auto()
+    """The leader carries such a move out."""
     OWN_MOVE = auto()
     """One that the leader begins with a stop and a last copy."""
     FAULT_FAILOVER = auto()
@@ -85,27 +93,30 @@ class Rule(NamedTuple):
 
 
 _RELEASES = (Running.RELEASE, Running.WATCH)
+_STOPS = (Running.PAUSE, Running.STOP)
 _RESTORES = (Running.RESTORE, Running.FIRM_RESTORE)
 _OPERATIONS = (Running.UPKEEP, Running.MIGRATE, *_RESTORES)
 
 #: An operation that need not wait for another one takes its place.
 RULES: Mapping[Activity, Rule] = {
     Activity.PLAN: Rule(refused_by=(Running.MOVE,)),
-    Activity.RELEASE: Rule(refused_by=(Running.RELEASE, Running.STOP, Running.MOVE)),
-    Activity.DOWN: Rule(refused_by=(Running.RELEASE, Running.STOP)),
+    Activity.RELEASE: Rule(refused_by=(Running.RELEASE, *_STOPS, Running.MOVE)),
+    Activity.DOWN: Rule(refused_by=(Running.RELEASE, *_STOPS)),
     Activity.UPKEEP: Rule(waits_for=_OPERATIONS),
     Activity.UNASKED: Rule(waits_for=tuple(Running)),
     Activity.MIGRATE: Rule(waits_for=(Running.MIGRATE, *_RESTORES)),
     Activity.RESTORE: Rule(refused_by=(Running.MOVE,), waits_for=(Running.FIRM_RESTORE,)),
     Activity.STOP: Rule(waits_for=_RELEASES),
+    Activity.SAVE: Rule(waits_for=(Running.MOVE,)),
     Activity.MOVE: Rule(refused_by=(Running.RELEASE, Running.STOP, Running.MOVE)),
-    Activity.OWN_MOVE: Rule(waits_for=(*_RELEASES, Running.STOP, Running.MOVE)),
+    Activity.COPY: Rule(waits_for=(Running.SAVE, Running.PAUSE)),
+    Activity.OWN_MOVE: Rule(waits_for=(*_RELEASES, *_STOPS, Running.MOVE)),
     Activity.FAULT_FAILOVER: Rule(waits_for=(*_RELEASES, Running.MOVE)),
     Activity.RESCUE: Rule(waits_for=(Running.MOVE,)),
-    Activity.REMOVE_VOLUME: Rule(refused_by=(Running.STOP, Running.MOVE)),
-    Activity.FIRST_COPY: Rule(waits_for=(*_RELEASES, Running.STOP, Running.MOVE)),
+    Activity.REMOVE_VOLUME: Rule(refused_by=(*_STOPS, Running.MOVE)),
+    Activity.FIRST_COPY: Rule(waits_for=(*_RELEASES, *_STOPS, Running.MOVE)),
     Activity.DROP_SNAPSHOTS: Rule(waits_for=(*_RELEASES, Running.MOVE)),
-    Activity.CLONE: Rule(refused_by=(Running.STOP, Running.MOVE)),
+    Activity.CLONE: Rule(refused_by=(*_STOPS, Running.MOVE)),
 }
 
 _OF_MOVES = {
@@ -136,9 +147,13 @@ class Clearance(NamedTuple):
 
 def _list_of_operation(operation: Operation) -> Iterator[tuple[Running, str]]:
     name, kind = operation.application, operation.kind
-    if operation.stopped or operation.stage:
-        what = {BACKUP: IS_PAUSED, MIGRATE: "is stopped for its migrations"}.get(kind, "is stopped for a restore")
-        yield Running.STOP, f"{name or 'it'} {what}: try again when that has ended"
+    if kind == BACKUP and operation.stopped:
+        yield Running.PAUSE, f"{name} {IS_PAUSED}: try again when that has ended"
+    elif operation.stopped or operation.stage:
+        what = "its migrations" if kind == MIGRATE else "a restore"
+        yield Running.STOP, f"{name or 'it'} is stopped for {what}: try again when that has ended"
+    if operation.is_saving:
+        yield Running.SAVE, f"{name} is being backed up: wait for the end of that"
     if kind == RESTORE:
         running = Running.RESTORE if name and operation.stage != COMMITTED else Running.FIRM_RESTORE
     elif operation.unasked_since:
@@ -173,7 +188,7 @@ def _list_guards(
     keys, single, guards = records.keys, list[str](), []
     if any(running in conflicts for running in _RELEASES):
         single += map(keys.application, applications)
-    if any(running in conflicts for running in (*_OPERATIONS, Running.STOP)):
+    if any(running in conflicts for running in (*_OPERATIONS, *_STOPS)):
         single += map(keys.protection, applications)
     if Running.MOVE in conflicts and len(volumes) <= _SINGLE_GUARDS:
         single += (keys.volume(*volume.key) for volume in volumes)
@@ -197,10 +212,18 @@ def judge(
     return Clearance(refusal or reason, bool(reason) and not refusal, tuple(guards))
 
 
+def _list_applications(records: ClusterRecords, units: Iterable[str]) -> list[str]:
+    return sorted({records.units[name].application for name in units} - {""})
+
+
 def judge_move(records: ClusterRecords, kind: MoveKind, volumes: Collection[Volume], units: Iterable[str]) -> Clearance:
     """Return whether volumes may begin to move, with the units of these names."""
-    applications = {records.units[name].application for name in units} - {""}
-    return judge(records, _OF_MOVES[kind], sorted(applications), volumes)
+    return judge(records, _OF_MOVES[kind], _list_applications(records, units), volumes)
+
+
+def judge_copy(records: ClusterRecords, units: Iterable[str]) -> Clearance:
+    """Return whether the leader may carry out a recorded move of the units with these names."""
+    return judge(records, Activity.COPY, _list_applications(records, units))
 
 
 def judge_operation(records: ClusterRecords, operation: Operation) -> Clearance:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import TypeVar
@@ -26,6 +26,7 @@ from ..data.migrations import list_applied
 from ..data.users import Users
 from ..data.volume_store import VolumeStore
 from ..data.work import WorkError, run_together
+from ..leader.conflicts import Activity, judge
 from ..releases.observe import stored_units
 from .backup_pause import choose_paused, mounts, order_machines
 from .requests import rank_readers
@@ -35,6 +36,7 @@ T = TypeVar("T")
 #: Seconds for which a first backup waits for volumes that no service has used yet.
 CONFIRMATION_SECONDS = 15.0
 DISCARD_SECONDS = 30.0
+_AWAITS_MOVE = "Waiting for the end of the move"
 
 
 def compute_keep_from(record: Protection, seconds: int, now: float) -> float:
@@ -119,12 +121,14 @@ def _plan_copies(run: Run, volumes: Sequence[Volume]) -> PrepareFreeze:
     )
 
 
-async def _pause(run: Run, calls: Mapping[str, SaveVolumes], method: str) -> dict[str, Mapping[str, bool]]:
+async def _pause(
+    run: Run, calls: Mapping[str, SaveVolumes], method: str, at_rest: Collection[str]
+) -> dict[str, Mapping[str, bool]]:
     """Have machines copy what no snapshot has, and then stop its writers. Returns what each one has prepared."""
     await run.note(progress="Preparing the snapshots")
     plans = {machine: _plan_copies(run, call.volumes) for machine, call in calls.items()}
     prepared = await _ask_all(run, plans, _list_volumes(calls))
-    copied = {pair for own in prepared.values() for pair in own.items()}
+    copied = {pair for own in prepared.values() for pair in own.items()} | {(name, False) for name in at_rest}
 
     def choose() -> list[Unit]:
         return run.list_units() if method == STOP else choose_paused(run.deployment, run.list_units(), copied)
@@ -140,10 +144,6 @@ async def _pause(run: Run, calls: Mapping[str, SaveVolumes], method: str) -> dic
 
 async def _freeze(run: Run, calls: Mapping[str, SaveVolumes], prepared: Mapping[str, Mapping[str, bool]]) -> bool:
     """Have the machines take their snapshots and last copies, and return whether these have all data."""
-    for machine, name in ((one, name) for one, own in prepared.items() for name in own if own[name]):
-        # the move would serve a folder that is being replaced
-        if (record := run.records.volumes.get((machine, name))) and record.move:
-            raise WorkError(f"{name} is moving: back it up again after that")
     writers = {one: [unit for own in call.volumes for unit in _list_writers(run, own)] for one, call in calls.items()}
     left: list[str] = []
     for step in [list(calls)] if run.operation.stopped else order_machines(run.deployment, writers):
@@ -161,31 +161,37 @@ async def _resume(run: Run) -> None:
         await run.note(error=str(error))
 
 
-async def _save_parts(run: Run, calls: Mapping[str, SaveVolumes], method: str) -> Backup:
-    """Have the machines save their data. What was paused runs again before that, unless ``stop`` needs it at rest."""
-    prepared = {} if method == LIVE else await _pause(run, calls, method)
+async def _save_parts(run: Run, calls: Mapping[str, SaveVolumes], at_rest: Collection[str] = ()) -> Backup:
+    """Have the machines save their data. What was paused runs again before that, unless it has to be read at rest.
+
+    :param at_rest: names of volumes whose writers pause, also if there is no copy
+    """
+    method = choose_method(run.deployment)
+    prepared = {} if method == LIVE else await _pause(run, calls, method, at_rest)
     calls = _list_calls(run)  # a release may have added volumes meanwhile
     calls = {machine: replace(call, method=method) for machine, call in calls.items()}
+    rests = method == STOP or bool(at_rest)
     history, is_paused = run.records.applications.get(run.name), bool(run.operation.stopped)
     backup = Backup(time.time(), method, (), history.base[1] if history else 0, list_applied(run.records, run.name))
-    if method != LIVE and (await _freeze(run, calls, prepared) or method != STOP):
+    if method != LIVE and (await _freeze(run, calls, prepared) or not rests):
         await _resume(run)
     await run.note(progress="Saving the data")
     parts = (await _ask_all(run, calls, _list_volumes(calls))).values()
     await _resume(run)
     if not (volumes := tuple(one for part in parts for one in part.volumes)):
         raise WorkError("none of its volumes exists yet: see 'flotilla ps'")
-    if method != STOP:
-        method = LIVE if any(part.method == LIVE for part in parts) else STOP if is_paused else SNAPSHOT
+    is_live = not rests and any(part.method == LIVE for part in parts)
+    method = LIVE if is_live else STOP if is_paused or rests else SNAPSHOT
     return replace(backup, method=method, volumes=volumes, local_to=max(part.local_to for part in parts))
 
 
 async def _save(run: Run, calls: Mapping[str, SaveVolumes]) -> Backup:
     """Have the machines save their data, and once more at rest if files had no room for a copy and kept changing."""
-    backup = await _save_parts(run, calls, method := choose_method(run.deployment))
+    backup = await _save_parts(run, calls)
     doubted = (Volume(saved.name, saved.machine) for saved in backup.volumes if saved.doubt)
-    if method == SNAPSHOT and any(_list_writers(run, volume) for volume in doubted):
-        return await _save_parts(run, calls, STOP)  # only what has changed since is uploaded
+    written = [volume.name for volume in doubted if _list_writers(run, volume)]
+    if written and choose_method(run.deployment) == SNAPSHOT:
+        return await _save_parts(run, calls, written)  # only what has changed since is uploaded
     return backup
 
 
@@ -224,11 +230,26 @@ async def _discard_copies(run: Run, machines: Iterable[str]) -> None:
             await asyncio.gather(*(run.worker.ask(one, request) for one in machines if not run.worker.lost(one)))
 
 
+async def _take_turn(run: Run) -> None:
+    """Return when the moves of the application's data have ended, and later ones wait for this backup."""
+    while not run.operation.is_saving:
+        revision = run.worker.leader.revision
+        clearance = judge(run.records, Activity.SAVE, [run.name], _list_recorded(run))
+        if clearance.obstacle:
+            if run.operation.progress != _AWAITS_MOVE:
+                await run.note(progress=_AWAITS_MOVE)
+            await run.worker.leader.changed_since(revision)
+        else:
+            operation = replace(run.operation, is_saving=True, progress="")
+            await run.try_write(replace(run.record, operation=operation), *clearance.guards)
+
+
 async def make_backup(run: Run) -> None:
     """Back up all data of an application, and remove the backups that have expired."""
     await run.start_services()  # an earlier leader may have stopped them
     if run.operation.is_first:  # a volume has its id once it is confirmed
         await run.worker.wait_until(lambda: all(one.used for one in _list_recorded(run)), CONFIRMATION_SECONDS)
+    await _take_turn(run)
     await run.await_release()
     if (settings := run.deployment.backup) is None:
         raise WorkError("it no longer asks for backups")
