@@ -87,7 +87,7 @@ async def test_silence_is_not_health(socket: Path, monkeypatch: pytest.MonkeyPat
 
 
 async def test_fleetd_leaves_the_other_calls_to_the_process(socket: Path) -> None:
-    others = (kind for kind in calls.CALLS.values() if not kind.by_fleetd and kind is not calls.InspectImages)
+    others = (kind for kind in calls.CALLS.values() if not kind.by_fleetd)
     async with await start_supervisor(socket, b'{"volumes": ["data"]}\n'):
         assert await remote_exec._answer_in_fleetd(MachineRequest.of(calls.ListResources())) is None
         for kind in others:

@@ -34,7 +34,6 @@ from ...messages.data_calls import ReadPromise
 from ...messages.machine_calls import (
     Connect,
     IdentifyFirewall,
-    InspectImages,
     ListPorts,
     ListUnhealthyUnits,
     ReportNetwork,
@@ -43,7 +42,6 @@ from ...messages.machine_calls import (
     encode_request,
 )
 from ...messages.machine_requests import MachineReport, MachineRequest
-from ...runtime import docker_api
 from ...runtime.rate_limit import RateLimit
 from ...runtime.tasks import cancel_and_wait
 from ...store.files import Cipher, FileError, FileStore
@@ -170,10 +168,7 @@ def read_request(record: Mapping[str, Any]) -> tuple[Request, int]:
 
 
 async def _answer_in_fleetd(request: MachineRequest) -> MachineReport | None:
-    """Return the report on a call that is ``by_fleetd``; None for a request to ``node machine-request``.
-
-    Only ``InspectImages`` has both executors: see ``runtime/docker_api.py``.
-    """
+    """Return the report on a call that is ``by_fleetd``; None for a request to ``node machine-request``."""
     match request.calls:
         case [ReportNetwork()]:
             return MachineReport().with_result(ReportNetwork, await supervisor_client.report())
@@ -183,8 +178,6 @@ async def _answer_in_fleetd(request: MachineRequest) -> MachineReport | None:
             if health := await supervisor_client.read_health():
                 return MachineReport().with_result(ListUnhealthyUnits, health.unhealthy)
             return MachineReport(errors=(supervisor_client.SILENT,))
-        case [InspectImages(names)] if (images := await docker_api.inspect_images(names)) is not None:
-            return MachineReport().with_result(InspectImages, images)
     return None
 
 
