@@ -31,6 +31,7 @@ from flotilla.fleetd.host.systemd import ActiveState
 from flotilla.fleetd.protection.operations import Operations
 from flotilla.fleetd.releases import images, rollout
 from flotilla.fleetd.releases.observe import FailureDetector
+from flotilla.fleetd.releases.recovery import Recovery
 from flotilla.fleetd.releases.store import ReleaseStore
 from flotilla.fleetd.streams.peers import Identity, Peers, Serve
 from flotilla.fleetd.streams.server import StreamServer
@@ -153,6 +154,7 @@ class ReleaseCluster:
         machine.agent.files.store = files
         machine.presence.machine = replace(machine.presence.machine, name=f"core-{machine.id[0]}", version=__version__)
         machine.leader.leader_jobs.append(rollout.Rollouts(machine.leader, ReleaseStore(files), self).run)
+        machine.leader.leader_jobs.append(Recovery(machine.leader, ReleaseStore(files), self).run)
         machine.leader.leader_jobs.append(images.ImageCopies(machine.leader, machine.etcd, machine.keys).run)
         machine.leader.leader_jobs.append(VolumeUpkeep(machine.leader, machine.etcd, self._ask).run)
         machine.leader.leader_jobs.append(Operations(machine.leader, ReleaseStore(files), self._ask).run)

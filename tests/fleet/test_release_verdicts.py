@@ -4,6 +4,7 @@
 """The verdict on a release: what fleetd stores, and what commands make of it."""
 
 import json
+import time
 
 import pytest
 from release_cluster import SECONDS
@@ -142,6 +143,18 @@ def test_an_address_that_the_release_has_lost_fails_it_until_it_answers_again(sh
     assert shop.runs(2)
     later(shop, 5, shop.cluster.outcomes.clear)  # within the tries of one release
     assert shop.ok("up").endswith("is up.\n")
+
+
+def test_a_failed_verdict_ends_by_itself_when_the_address_answers_again(shop: Shop) -> None:
+    shop.up(1, web=PORT)
+    shop.up(2, web=PORT, monitor=20)
+    shop.cluster.outcomes[8080] = TIMED_OUT
+    wait("the notice", SECONDS, shop.notices)
+    time.sleep(80)
+    assert shop.cluster.history().latest.finding == "failed"
+    shop.cluster.outcomes.clear()
+    time.sleep(80)
+    assert (shop.cluster.history().latest.finding, shop.notices(), shop.runs(2)) == ("proved", [], True)
 
 
 def test_an_address_that_was_closed_before_fails_no_release(shop: Shop) -> None:

@@ -67,6 +67,7 @@ from .maintenance.shutdown_drain import ShutdownDrain
 from .maintenance.upgrade_turn import NoTurnError, give_turn, prepare
 from .protection.operations import Operations
 from .releases.images import ImageCopies
+from .releases.recovery import Recovery
 from .releases.rollout import Rollouts
 from .releases.store import ReleaseStore
 from .streams.peers import Identity, Peers
@@ -273,6 +274,7 @@ class Daemon:
         self.leader.presence = self.presence
         self.files = FileStore(self.registry.etcd, keys, Cipher())
         self.leader.leader_jobs.append(Rollouts(self.leader, ReleaseStore(self.files), self.registry).run)
+        self.leader.leader_jobs.append(Recovery(self.leader, ReleaseStore(self.files), self.registry).run)
         self.leader.leader_jobs.append(ImageCopies(self.leader, self.registry.etcd, keys).run)
         self.leader.leader_jobs.append(VolumeUpkeep(self.leader, self.registry.etcd, self.registry.ask).run)
         self.leader.leader_jobs.append(Operations(self.leader, ReleaseStore(self.files), self.registry.ask).run)

@@ -127,6 +127,6 @@ def list_emptied_notices(records: ClusterRecords) -> Iterator[Notice]:
         text = (
             f"{copy.application}: {copy.copy_of} has lost all or most of its files. Its last full copy is kept"
             f" until {time_text(copy.kept_until)}: bring it back with 'flotilla -p {copy.application} restore"
-            f" --from {copy.name}', or give it up with 'flotilla volume rm {copy.name}'"
+            f" --from {copy.name}'. If that was meant, as for a spool, say so with 'flotilla volume rm {copy.name}'"
         )
         yield Notice("release", f"{copy.application} emptied {copy.name}", text, public=True, is_advice=True)
