@@ -1,5 +1,4 @@
 #!/usr/bin/python
-
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
@@ -96,31 +95,3 @@ homeless:
   sample:
     db.service: "Unit db.service cannot be scheduled: sticks to machine core-01, which is being drained"
 """
-
-from ansible.module_utils.basic import AnsibleModule
-
-from ..module_utils._fleet.client import FLEET_ARGUMENTS
-from ..module_utils._fleet.machines import carry_out
-from ..module_utils._http import answer
-
-
-def main() -> None:
-    """Run the module."""
-    module = AnsibleModule(
-        argument_spec={
-            **FLEET_ARGUMENTS,
-            "machine": {"type": "str"},
-            "drained": {"type": "bool"},
-            "move_volumes": {"type": "bool", "default": True},
-            "metadata": {"type": "dict", "default": {}},
-            "wait": {"type": "bool", "default": True},
-            "allow_downtime": {"type": "bool", "default": False},
-            "timeout": {"type": "float", "default": 300.0},
-        },
-        supports_check_mode=True,
-    )
-    answer(module, lambda: carry_out(module.params, module.check_mode))
-
-
-if __name__ == "__main__":
-    main()

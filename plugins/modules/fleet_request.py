@@ -33,6 +33,10 @@ options:
       - It is one text, as it may hold passwords, and Ansible would mask each part of a list in the answers.
     type: str
     required: true
+  any_protocol:
+    description: Whether a fleetd of another version is asked, too, as it may be about units and machines.
+    type: bool
+    default: false
 seealso:
   - module: flotilla.cluster.deploy
 """
@@ -78,14 +82,20 @@ def send(params: dict[str, t.Any]) -> str:
     for method, path, body, seconds in requests:
         patient = {**params, "request_timeout": max(seconds, params["request_timeout"])}
         with closing(fleet_client(patient, params["timeout"])) as client:
-            answers.append(client.exchange(method, path, body))
+            send = client.ask if params["any_protocol"] else client.exchange
+            answers.append(send(method, path, body))
         if answers[-1][0] >= 300:
             break
     return json.dumps(answers)
 
 
 def main() -> None:
-    spec = {**FLEET_ARGUMENTS, **RETRY_ARGUMENTS, "requests": {"type": "str", "required": True, "no_log": True}}
+    spec = {
+        **FLEET_ARGUMENTS,
+        **RETRY_ARGUMENTS,
+        "requests": {"type": "str", "required": True, "no_log": True},
+        "any_protocol": {"type": "bool", "default": False},
+    }
     module = AnsibleModule(argument_spec=spec, supports_check_mode=True)
     answer(module, lambda: {"answers": send(module.params)})
 

@@ -67,6 +67,8 @@ class ClusterAction(ActionBase):
 
     #: Options that the action checks in another way than its module documents.
     OVERRIDES: t.ClassVar[dict[str, dict[str, t.Any]]] = {}
+    #: Whether it works between the upgrade of the collection and that of the machines.
+    ANY_PROTOCOL = False
     _supports_check_mode = True
 
     def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
@@ -82,7 +84,7 @@ class ClusterAction(ActionBase):
         connection = {name: {"type": "raw"} for name in CONNECTION if name not in options}
         asked = read_arguments(self, {**connection, **options, **self.OVERRIDES})
         given = {name: asked[name] for name in connection if asked[name] is not None}
-        transport = ModuleTransport(action, given, self.variables)
+        transport = ModuleTransport(action, {**given, "any_protocol": self.ANY_PROTOCOL}, self.variables)
         try:
             with progress(self._task, self.variables):
                 result |= self.act(Cluster(transport), asked)

@@ -18,8 +18,8 @@ from test_ctl_cluster import AnsweringRegistry, Fleet
 
 from flotilla.cli.fleetctl.commands import COMMANDS
 from flotilla.cli.node import VERBS
-from flotilla.client import wait
-from flotilla.common.unit import progress, relocation
+from flotilla.client import relocation, wait
+from flotilla.common.unit import progress
 from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.host.systemd import ActiveState, Ended
 

@@ -16,7 +16,7 @@ from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
 
-from flotilla.common.unit import standbys
+from flotilla.client import standbys
 from flotilla.common.unit.faults import NETWORK
 from flotilla.etcd import op_put
 from flotilla.fleetd.data import standby, upkeep

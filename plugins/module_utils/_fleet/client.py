@@ -73,6 +73,10 @@ class FleetClient(FleetApi):
         """A line for each change in the cluster, None when this fleetd does not tell."""
         return self._http.lines(f"{PREFIX}/events")
 
+    def ask(self, method: str, path: str, body: object) -> tuple[int, dict[str, t.Any]]:
+        """Return status and body of any answer, whatever the server's version."""
+        return self._exchange(method, path, body)[:2]
+
     def _error(self, text: str) -> ClusterError:
         return ClusterError(f"{self.endpoint}: {text}")
 

@@ -16,8 +16,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from ..client.applications import Cluster
+from ..client.standbys import await_standbys, find_standbys
 from ..common import codec
-from ..common.unit.standbys import await_standbys, find_standbys
 from ..messages.errors import CtlError, RejectedError, UnreachableError
 from ..messages.machine_calls import decode_results
 from ..messages.releases import DEPLOYED, MONITORING, Application, ReleaseStatus
@@ -153,12 +153,7 @@ def await_network(cluster: Cluster, application: str) -> None:
 
 def await_standby(cluster: Cluster, application: str, note: Callable[[str], None], seconds: float = math.inf) -> None:
     """Return when an application has the standby that it asks for, if any, and is up. Raises CtlError."""
-    result = await_standbys(
-        lambda: find_standbys([*map(codec.encode, cluster.volume_statuses())], application), note, seconds
-    )
-    if result.failure:
-        raise CtlError(result.failure)
-    for warning in result.warnings:
+    for warning in await_standbys(lambda: find_standbys(cluster.volume_statuses(), application), note, seconds):
         note(f"warning: {warning}")
     # they are restarted when their volumes enter the pool
     own = (one for one in cluster.volume_statuses() if one.volume.application == application and one.standby)

@@ -26,6 +26,8 @@ VOLUME_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,254}|(/[^/\x00-\x1f]+)+")
 _SLOW_COPY = 50e6
 #: The two kinds of copies that protect data.
 STANDBY, BACKUP = "standby", "backup"
+#: Seconds after which the leader tries a standby copy again.
+STANDBY_RETRY = 15.0
 #: The beginning of a token in ``Volume.leftovers`` for data that are kept, under their name and that token.
 ASIDE = "aside-"
 #: The beginnings of the labels of kept snapshots: from before a migration, and of a volume that was emptied, or again.

@@ -11,12 +11,14 @@ import json
 import typing as t
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from ansible.module_utils.testing import patch_module_args
 from ansible_collections.flotilla.cluster.tests.unit.plugins.scripted_http import Exchange, ScriptedServer
 
 MODULES = "ansible_collections.flotilla.cluster.plugins.modules"
+ACTIONS = "ansible_collections.flotilla.cluster.plugins.action"
 
 
 class Result(dict[str, t.Any]):
@@ -38,13 +40,30 @@ def run_module(
     monkeypatch.setattr("ansible.module_utils.common.warnings._global_warnings", {})
 
     def run(name: str, /, **arguments: t.Any) -> dict[str, t.Any]:
-        module = importlib.import_module(f"{MODULES}.{name}")
+        module = importlib.import_module(name if "." in name else f"{MODULES}.{name}")
         with patch_module_args(arguments), pytest.raises(SystemExit):
             module.main()
         result = Result(json.loads(capsys.readouterr().out))
         # The controller takes this out before anything is shown or registered, to mask these texts from then on.
         result.pop("_ansible_new_secrets", None)
         return result
+
+    return run
+
+
+@pytest.fixture
+def run_action(run_module: t.Callable[..., dict[str, t.Any]], tmp_path: Path) -> t.Callable[..., dict[str, t.Any]]:
+    """Runs an action of this collection, and the modules that it calls, in this process; returns its result."""
+
+    def execute(module: str, arguments: dict[str, t.Any], task_vars: object) -> dict[str, t.Any]:
+        return run_module(module.removeprefix("flotilla.cluster.").replace(".legacy.", ".modules."), **arguments)
+
+    def run(name: str, /, check_mode: bool = False, **arguments: t.Any) -> dict[str, t.Any]:
+        task = SimpleNamespace(args=arguments, check_mode=check_mode, async_val=0, action=name, name="")
+        connection = SimpleNamespace(_shell=SimpleNamespace(tmpdir=str(tmp_path)))
+        action = importlib.import_module(f"{ACTIONS}.{name}").ActionModule(task, connection, None, None, None, None)
+        action._execute_module, action._remove_tmp_path = execute, lambda _path: None
+        return Result(action.run(task_vars={}))
 
     return run
 

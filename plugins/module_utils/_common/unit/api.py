@@ -128,10 +128,6 @@ class FleetApi:
         path = f"/machines/{path_part(machine)}/drain{query if draining else ''}"
         self._only_ours("POST" if draining else "DELETE", path, "drain machines")
 
-    def volumes(self) -> list[Json]:
-        """Return all data as the API lists them, for :mod:`.standbys`."""
-        return list(self._only_ours("GET", "/volumes", "list volumes").get("volumes") or [])
-
     def files(self) -> list[str]:
         """Names of the files that units may have, each with its version."""
         return [str(name) for name in self._only_ours("GET", "/files", "keep files").get("files") or []]

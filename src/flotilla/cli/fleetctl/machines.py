@@ -13,12 +13,13 @@ from contextlib import ExitStack, closing
 from typing import Any
 
 from ...client import wait
+from ...client.applications import Cluster
+from ...client.relocation import POSSIBLE, Outcome, Relocation
 from ...client.session import Session, err, out
+from ...client.standbys import NoStandbyError, await_standbys, find_standbys
 from ...common.unit.name import is_machine_id
 from ...common.unit.progress import DONE, ENDED, FAILED, UNPLACED, WAITING, Goal, Patience, Progress, progress
 from ...common.unit.records import Machine, Unit, UnitState
-from ...common.unit.relocation import POSSIBLE, Outcome, Relocation
-from ...common.unit.standbys import await_standbys, find_standbys
 from ...messages.errors import CtlError, UsageError
 from ...messages.service_names import name_in_cluster
 from .show import metadata_text
@@ -85,10 +86,14 @@ def drain(session: Session, arguments: list[str]) -> int:
 def _await_standbys(session: Session, machines: list[str]) -> int:
     """Wait until other machines have the standby copies of drained ones; 1 if they do not, with the reason."""
     seconds = session.options.number("block-attempts") * wait.ROUND or math.inf
-    result = await_standbys(lambda: find_standbys(session.client.volumes(), machines=machines), err, seconds)
-    for text in filter(None, (*(f"WARNING: {one}" for one in result.warnings), result.failure)):
-        err(text)
-    return int(bool(result.failure))
+    cluster = Cluster(session)
+    try:
+        for text in await_standbys(lambda: find_standbys(cluster.volume_statuses(), machines=machines), err, seconds):
+            err(f"WARNING: {text}")
+    except NoStandbyError as error:
+        err(str(error))
+        return 1
+    return 0
 
 
 def left_text(names: list[str], noun: str = "unit") -> str:

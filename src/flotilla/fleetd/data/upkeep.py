@@ -18,11 +18,10 @@ from typing import Any, TypeVar
 
 from ... import etcd as e
 from ...common.unit.faults import DISK, NETWORK
-from ...common.unit.standbys import STANDBY_RETRY
 from ...messages.machine_calls import RemoveVolume
 from ...messages.machine_requests import Call, MachineRequest
 from ...messages.volume_calls import InspectVolume, MarkVolumes, MeasureRoom
-from ...messages.volumes import UNCHECKED, VOLUME_NAME, Marker, Volume
+from ...messages.volumes import STANDBY_RETRY, UNCHECKED, VOLUME_NAME, Marker, Volume
 from ...runtime.tasks import cancel_and_wait
 from ..leader.conflicts import Activity, judge
 from ..leader.loop import LeaderLoop

@@ -14,11 +14,11 @@ import time
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from .api import FleetApi
-from .events import Events
-from .file import runs_once
-from .progress import DONE, ENDED, UNPLACED, WAITING, Goal, Patience, Progress, everywhere, fits, progress
-from .records import BUILT, KEPT, Machine, Unit, UnitState
+from ..common.unit.api import FleetApi
+from ..common.unit.events import Events
+from ..common.unit.file import runs_once
+from ..common.unit.progress import DONE, ENDED, UNPLACED, WAITING, Goal, Patience, Progress, everywhere, fits, progress
+from ..common.unit.records import BUILT, KEPT, Machine, Unit, UnitState
 
 STUCK = "stuck"
 """The unit has to leave a machine, and the machine reports an error instead."""
