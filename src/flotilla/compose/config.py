@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from types import MappingProxyType
 from typing import Any
@@ -22,6 +22,7 @@ from .source import Source, find_name
 _UNSET = re.compile(r'The "(\w+)" variable is not set')
 # what everybody has left from older days
 _OBSOLETE = "`version` is obsolete"
+_SURROGATE = re.compile("[\ud800-\udfff]")
 
 
 @dataclass(frozen=True)
@@ -31,7 +32,7 @@ class Config:
     :class:`~.report.Project` describes the first four fields.
 
     :ivar unset: names of the variables that the files use, and that have no value
-    :ivar warnings: docker compose's own
+    :ivar warnings: docker compose's own, and those about files with variables
     :ivar ignored: names of the secrets that also have a value on this computer, which is not used
     """
 
@@ -120,6 +121,18 @@ def _use_secrets(model: dict[str, Any], source: Source, secrets: Collection[str]
     return replaced
 
 
+def _find_invalid_text(value: Any, place: tuple[str, ...] = ()) -> Iterator[str]:
+    """Yield the place of each text with bytes that are not UTF-8, such as ``services.db.environment.PASSWORD``."""
+    if isinstance(value, dict):
+        for key, inner in value.items():
+            yield from _find_invalid_text(inner, (*place, key))
+    elif isinstance(value, list):
+        for inner in value:
+            yield from _find_invalid_text(inner, place)
+    elif isinstance(value, str) and _SURROGATE.search(value):
+        yield ".".join(place)
+
+
 def read_config(selection: Selection, secrets: Collection[str] = ()) -> Config:
     """Have docker compose read files. Raises ComposeError, with a sentence in each of its arguments.
 
@@ -143,6 +156,15 @@ def read_config(selection: Selection, secrets: Collection[str] = ()) -> Config:
         filled = compose.filled(commands, model["name"], source.env_files)
     except ComposeError:  # docker compose has accepted the files, so warnings go by the commands as they are written
         filled = {}
+    # docker compose hides such bytes when it splits a command into words
+    unsplit = {
+        name: {key: filled.get(text) for key, text in source.commands(name).items()} for name in model["services"]
+    }
+    if places := [*_find_invalid_text([model, values, {"services": unsplit}])]:
+        hint = "save .env or the env_file that has its value as UTF-8"
+        raise ComposeError(*(f"{place} gets bytes that are not UTF-8: {hint}" for place in dict.fromkeys(places)))
+    warnings = [text for text in said if _OBSOLETE not in text and not _UNSET.search(text)]
+    warnings += [text for texts in (compose.warnings | source.warnings).values() for text in texts]
     return Config(
         model,
         compose.folder,
@@ -150,6 +172,6 @@ def read_config(selection: Selection, secrets: Collection[str] = ()) -> Config:
         filled,
         source,
         sorted({match[1] for text in said if (match := _UNSET.search(text))}),
-        [text for text in said if _OBSOLETE not in text and not _UNSET.search(text)],
+        warnings,
         sorted(ignored),
     )

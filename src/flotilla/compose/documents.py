@@ -5,11 +5,41 @@
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import Any
 
 import yaml
 
 from .install import ComposeError
+from .limits import DEPTH_MAX, TEXT_MAX, VALUES_MAX, WRITTEN_MAX, read_file
+
+_TOO_DEEP = f"its values are nested more than {DEPTH_MAX} deep: use fewer levels, and no alias inside its own anchor"
+
+
+class Extent:
+    """Counts keys and values as docker compose will hold them, with a copy for each alias."""
+
+    def __init__(self) -> None:
+        self._values = self._characters = 0
+
+    def add(self, path: str, value: Any, depth: int = 1) -> None:
+        """Count a file's YAML node, or the data made of one, with all below it. Raises ComposeError past a limit."""
+        if isinstance(value, yaml.MappingNode):
+            value = chain.from_iterable(value.value)
+        elif isinstance(value, yaml.Node):
+            value = value.value
+        elif isinstance(value, dict):
+            value = chain.from_iterable(value.items())
+        self._values += 1
+        self._characters += len(value) if isinstance(value, str) else 0
+        if depth > DEPTH_MAX:
+            raise ComposeError(f"{path}: {_TOO_DEEP}")
+        if self._values > VALUES_MAX or self._characters > TEXT_MAX:
+            limit = f"{VALUES_MAX:,} keys and values" if self._values > VALUES_MAX else f"{TEXT_MAX:,} characters"
+            raise ComposeError(f"{path}: aliases, include and extends give more than {limit}: repeat less")
+        if value is not None and not isinstance(value, str):
+            for inner in value:
+                self.add(path, inner, depth + 1)
 
 
 class _Loader(yaml.SafeLoader):
@@ -17,6 +47,10 @@ class _Loader(yaml.SafeLoader):
 
     libyaml is no choice: it refuses "[a, remote:]", cannot be adapted, and is not part of every PyYAML.
     """
+
+    def __init__(self, path: str, content: bytes | str) -> None:
+        super().__init__(content)
+        self._path, self._extent, self._written, self._depth = path, Extent(), 0, 0
 
     def peek(self, index: int = 0) -> str:
         """Return a character as the scanner is to judge it. Values are copied from the text, so they keep theirs."""
@@ -28,13 +62,22 @@ class _Loader(yaml.SafeLoader):
         anchors = self.anchors
         node = super().compose_document()
         self.anchors = anchors  # docker compose keeps them for the file's later documents
+        self._extent.add(self._path, node)  # before it is constructed, which copies what "<<" merges
         return node
 
     def compose_node(self, parent: Any, index: Any) -> Any:
         if not self.check_event(yaml.AliasEvent):
             # YAML lets an anchor be defined again; PyYAML does not
             self.anchors.pop(self.peek_event().anchor, None)  # type: ignore[no-untyped-call]
-        return super().compose_node(parent, index)
+        self._written += 1
+        if self._written > WRITTEN_MAX:
+            raise ComposeError(f"{self._path}: it has more than {WRITTEN_MAX:,} keys and values: split the application")
+        if self._depth == DEPTH_MAX:
+            raise ComposeError(f"{self._path}: {_TOO_DEEP}")
+        self._depth += 1
+        node = super().compose_node(parent, index)
+        self._depth -= 1
+        return node
 
     def construct_untagged(self, node: Any) -> Any:
         if isinstance(node, yaml.MappingNode):
@@ -52,21 +95,23 @@ _Loader.yaml_implicit_resolvers = {"<": yaml.SafeLoader.yaml_implicit_resolvers[
 def parse_documents(path: str, content: bytes | str) -> list[Any]:
     """Return the documents of a file's content; later ones override earlier ones. Raises ComposeError."""
     try:
-        return list(yaml.load_all(content, _Loader))
+        loader, documents = _Loader(path, content), []
+        while loader.check_data():
+            documents.append(loader.get_data())
+        return documents
     except yaml.MarkedYAMLError as error:
         line = f":{error.problem_mark.line + 1}" if error.problem_mark else ""
         hint = "correct the file, indent it with spaces, and quote values inside brackets"
         raise ComposeError(f"{path}{line}: {error.problem}: {hint}") from None
     except yaml.YAMLError:
         raise ComposeError(f"{path}: not valid UTF-8 text: save it as UTF-8, without control characters") from None
-    except RecursionError:
-        raise ComposeError(f"{path}: its values are nested too deeply: use fewer levels") from None
+    except (ValueError, OverflowError):  # from PyYAML's chr() and int()
+        raise ComposeError(f"{path}: an escape or a directive has a number that is too large: correct it") from None
 
 
 def read_documents(path: str) -> list[Any]:
     """Return the documents of a file. Raises ComposeError: one that cannot be read must not pass for an empty one."""
     try:
-        with open(path, "rb") as file:
-            return parse_documents(path, file.read())
+        return parse_documents(path, read_file(path))
     except OSError as error:
         raise ComposeError(f"{path}: {str(error.strerror).lower()}: give the path of a local compose file") from None

@@ -15,12 +15,18 @@ import typing as t
 
 from ..messages.secrets import find_placeholders, show_placeholders
 from .branches import Use, list_uses
+from .env_files import check_env_file
 from .install import ComposeError, find_compose, find_newer_compose
+from .limits import read_file
 from .project_name import NAMES, list_usual_files
 
 _SECONDS = 120
 _NESTED = re.compile(r"\$\{[^}]*\$")
 _UNUSED = "flotilla-unused-variable"
+#: In Go's JSON an escaped U+FFFD stands for a byte that is not UTF-8; the character itself is not escaped.
+_INVALID_BYTE = re.compile(r"(\\\\)|\\ufffd")
+#: What docker compose quotes of a file with variables, which may be a password.
+_QUOTED_LINE = re.compile(r"(unterminated quoted value| in variable name) .*")
 
 #: What docker compose says, and what to do then.
 _HINTS = {
@@ -32,6 +38,9 @@ _HINTS = {
     "is missing a value": "set the variable in the environment or in .env, or with 'flotilla secret set'",
     "container name must be unique": "remove container_name from a service with several replicas",
     "dependency cycle detected": "remove one of these from depends_on or links",
+    "unterminated quoted value": "close the quotes in .env or the env_file",
+    "in variable name": "write each line of .env or the env_file as NAME=value, and save it as UTF-8",
+    "key cannot contain a space": "write each line of .env or the env_file as NAME=value",
     "additional propert": "correct or remove the key; keys that start with x- are ignored",
 }
 
@@ -44,8 +53,8 @@ def _named_files(folder: str, variables: t.Mapping[str, str]) -> list[str]:
     """Return the files that COMPOSE_FILE names, in the environment or in the folder's .env."""
     known = {**os.environ, **variables}
     # a .env that is missing names none, and docker compose reports one that cannot be read
-    with contextlib.suppress(OSError), open(os.path.join(folder, ".env"), "rb") as file:
-        if b"COMPOSE_FILE" in file.read():
+    with contextlib.suppress(OSError):
+        if b"COMPOSE_FILE" in read_file(os.path.join(folder, ".env")):
             # docker compose knows the syntax of that file best
             reader = Compose([os.path.join(folder, NAMES[0])], "", variables)
             known = reader.variables(["COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR"], "unnamed")
@@ -73,6 +82,7 @@ class Compose:
     :param name: of the deployment, "" for what docker compose makes of the files
     :param variables: environment variables beside those of this process
     :param env_files: absolute paths of files with variables, in place of ``.env``
+    :ivar warnings: about these files, by their paths
     """
 
     def __init__(
@@ -91,36 +101,51 @@ class Compose:
         ]
         # podman's "compose" says in colour that it calls this one; no shell is there to set PWD
         self._environment = {**os.environ, "PODMAN_COMPOSE_WARNING_LOGS": "false", "PWD": self.folder, **variables}
+        named = env_files or (self._environment.get("COMPOSE_ENV_FILES") or ".env").split(",")
+        paths = [os.path.join(self.folder, name) for name in named]
+        self.warnings = {path: check_env_file(path) for path in paths}
+
+    def _run(self, words: t.Sequence[str], text: str, unused: t.Iterable[str]) -> subprocess.CompletedProcess[str]:
+        try:
+            return subprocess.run(
+                [*self._program, *words, "config", "--format=json", "--no-path-resolution"],
+                input=text,
+                cwd=self.folder,
+                env=self._environment | dict.fromkeys(unused, _UNUSED),
+                capture_output=True,
+                encoding="utf-8",
+                errors="replace",
+                check=False,  # the caller makes a ComposeError of its message
+                timeout=_SECONDS,
+            )
+        except subprocess.TimeoutExpired:
+            hint = "check that no file that they name is a pipe or a device"
+            raise ComposeError(f"docker compose has not read the files in {_SECONDS} seconds: {hint}") from None
+        except (OSError, ValueError) as error:
+            hint = "check that no variable is very long or holds a NUL"
+            raise ComposeError(f"docker compose cannot be started: {error}: {hint}") from None
 
     def _config(
         self, words: t.Sequence[str], text: str = "", unused: t.Iterable[str] = ()
     ) -> tuple[dict[str, t.Any], list[str]]:
-        """What ``config`` says, and its warnings.
+        """Return what ``config`` says, and its warnings. Bytes that are not UTF-8 are surrogates, as in os.environ.
 
         :param words: options that name the files
         :param text: of the file ``-``
         :param unused: names of variables that get a stand-in for a value
         """
-        process = subprocess.run(
-            [*self._program, *words, "config", "--format=json", "--no-path-resolution"],
-            input=text,
-            cwd=self.folder,
-            env=self._environment | dict.fromkeys(unused, _UNUSED),
-            capture_output=True,
-            encoding="utf-8",
-            check=False,  # its message becomes a ComposeError below
-            timeout=_SECONDS,
-        )
+        process = self._run(words, text, unused)
         lines = re.sub(r"\x1b\[[0-9;]*m", "", process.stderr).strip().splitlines()
         logged = [match for line in lines if (match := re.match(r'time=\S+ level=\w+ msg=(".*"|\S+)$', line))]
         if process.returncode:
             reason = " ".join(line for line in lines if not line.startswith("time="))
             hint = next((hint for words, hint in _HINTS.items() if words.lower() in reason.lower()), "correct the file")
             hint = "a secret cannot stand there, so use a variable that is none" if find_placeholders(reason) else hint
-            reason = show_placeholders(reason)
+            reason = _QUOTED_LINE.sub(r"\1", show_placeholders(reason))
             raise ComposeError(f"docker compose rejects the file: {reason}: {hint}")
         warnings = [str(json.loads(match[1])) if match[1][0] == '"' else match[1] for match in logged]
-        return _single(json.loads(process.stdout)), warnings
+        said = _INVALID_BYTE.sub(lambda match: match[1] or "\udcff", process.stdout)
+        return _single(json.loads(said)), warnings
 
     def model(self, written: str) -> tuple[dict[str, t.Any], list[str]]:
         """Return the model of ``config``, with relative paths as written, and warnings. Raises ComposeError.

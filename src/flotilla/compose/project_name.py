@@ -9,6 +9,9 @@ import os
 import re
 from collections.abc import Sequence
 
+from .install import ComposeError
+from .limits import read_file
+
 #: Names of a folder's files, each with those that add to it.
 NAMES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 _MORE = ("compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml")
@@ -24,8 +27,7 @@ def list_usual_files(folder: str) -> list[str]:
 
 
 def _read(path: str) -> str:
-    with open(path, encoding="utf-8") as file:
-        return file.read()
+    return read_file(path).decode()
 
 
 def _find_written_name(text: str) -> str | None:
@@ -56,7 +58,7 @@ def find_plain_name(paths: Sequence[str]) -> str:
         if os.path.exists(variables := os.path.join(folder, ".env")) and _SETTINGS.search(_read(variables)):
             return ""
         names = [_find_written_name(_read(file)) for file in files]
-    except (OSError, ValueError):  # docker compose says what is wrong
+    except (OSError, ValueError, ComposeError):  # the full reading says what is wrong
         return ""
     if None in names:
         return ""

@@ -6,12 +6,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 import re
 import typing as t
 
-from .documents import read_documents
+from .documents import Extent, read_documents
+from .env_files import check_env_file
+from .install import ComposeError
+from .limits import BROUGHT_MAX, DEPTH_MAX
 
 # what has another value once YAML has read it as a number or a date
 _NUMBER = re.compile(r"[-+.]?[0-9][0-9a-zA-Z_.+: -]*")
@@ -62,6 +66,7 @@ class Source:
     :param fill: gives a text with the values of its variables, which may also come from the given files
     :param shown: gives the name under which messages tell of a file
     :ivar env_files: those from which included files may have variables
+    :ivar warnings: about these and those of services, by their paths
     """
 
     def __init__(
@@ -74,17 +79,41 @@ class Source:
         self._fill, self._read, self._shown = functools.cache(fill), functools.cache(read_documents), shown
         self._first = next(iter(files), "")
         self._files: list[tuple[str, t.Any]] = []
+        self._extent, self._brought = Extent(), 0
         self.env_files: list[str] = []
+        self.warnings: dict[str, list[str]] = {}
         for path, documents in files.items():
             for content in documents:
                 self._add(path, content, _Scope(os.path.dirname(self._first)), ())
 
     def _locate(self, scope: _Scope, written: t.Any) -> str:
-        path = os.path.expanduser(self._fill(str(written), scope.env_files))
-        return os.path.normpath(os.path.join(scope.folder, path))
+        if "\0" in (path := self._fill(str(written), scope.env_files)):
+            raise ComposeError(f"the path {path!r} holds a NUL: correct it")
+        return os.path.normpath(os.path.join(scope.folder, os.path.expanduser(path)))
+
+    def _count_brought(self, path: str, depth: int) -> None:
+        """Count a use of ``include`` or ``extends`` that is below ``depth`` others."""
+        self._brought += 1
+        if depth >= DEPTH_MAX:
+            raise ComposeError(f"{path}: include or extends is nested more than {DEPTH_MAX} deep: use fewer levels")
+        if self._brought > BROUGHT_MAX:
+            raise ComposeError(f"{path}: include and extends are used more than {BROUGHT_MAX:,} times: repeat less")
+
+    def _check_env_file(self, path: str) -> None:
+        if path not in self.warnings:
+            self.warnings[path] = check_env_file(path)
+
+    def _check_service_env_files(self, service: t.Any, scope: _Scope) -> None:
+        paths = []
+        for entry in _listed(inner(service, ["env_file"])):
+            with contextlib.suppress(ComposeError):  # docker compose says best which variable a path lacks
+                paths.append(self._locate(scope, inner(entry, ["path"]) or entry))
+        for path in paths:
+            self._check_env_file(path)
 
     def _add(self, path: str, content: t.Any, scope: _Scope, above: tuple[str, ...]) -> None:
         """Note a document behind what it brings in."""
+        self._extent.add(path, content)
         entries = inner(content, ["include"])  # a text is null, or refused by docker compose
         for entry in entries if isinstance(entries, list) and path not in above else ():
             given = entry if isinstance(entry, dict) else {"path": entry}
@@ -95,10 +124,14 @@ class Source:
             for one in paths:
                 home = homes[0] if homes else os.path.dirname(paths[0])
                 own = env_files or [os.path.join(home, ".env")]
+                self._count_brought(path, len(above))
                 self.env_files += own
+                for env_file in own:
+                    self._check_env_file(env_file)
                 for included in self._read(one):
                     self._add(one, included, _Scope(home, (*own, *scope.env_files)), (*above, path))
         for name in _pairs(inner(content, ["services"])):
+            self._check_service_env_files(inner(content, ["services", name]), scope)
             bases = self._list_bases(path, content, name, scope, ())
             self._files += [(place, {"services": {name: base}}) for place, base in bases]
         self._files.append((path, content))
@@ -109,6 +142,7 @@ class Source:
         """Yield the services that one extends, directly or not, each with its file; the farthest comes first."""
         if (path, name) in seen or not (base := inner(content, ["services", name, "extends"])):
             return
+        self._count_brought(path, len(seen))
         seen, documents = (*seen, (path, name)), [content]
         name = self._fill(str(inner(base, ["service"]) or base), scope.env_files)
         if file := inner(base, ["file"]):
@@ -116,7 +150,10 @@ class Source:
             documents, scope = self._read(path), scope._replace(folder=os.path.dirname(path))
         for one in documents:
             yield from self._list_bases(path, one, name, scope, seen)
-            yield path, inner(one, ["services", name])
+            service = inner(one, ["services", name])
+            self._extent.add(path, service)
+            self._check_service_env_files(service, scope)
+            yield path, service
 
     def contents(self) -> list[t.Any]:
         """Return the content of each document, with all scalars as texts."""

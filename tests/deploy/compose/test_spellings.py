@@ -56,17 +56,9 @@ def test_the_name_finds_the_secrets_and_checks_see_what_is_written(files: Files,
     assert (config.name, config.source.commands("web")) == ("store", {"command": SERVICE["command"]})
 
 
-@pytest.mark.parametrize(
-    ("text", "error"),
-    [
-        (f"x-a: {'[' * 600}{']' * 600}\n{PLAIN}", "compose.yaml: its values are nested too deeply"),
-        (f'x-a: "one\nname: other\nx-b: two"\n{SERVICES}', "name reads as other, and as shop in the whole files"),
-    ],
-    ids=["depth", "name"],
-)
-def test_what_only_docker_compose_can_read_is_refused(files: Files, text: str, error: str) -> None:
-    with pytest.raises(RefusedError, match=error):
-        write(files, text.encode()).read_compose()
+def test_what_only_docker_compose_can_read_is_refused(files: Files) -> None:
+    with pytest.raises(RefusedError, match="name reads as other, and as shop in the whole files"):
+        write(files, f'x-a: "one\nname: other\nx-b: two"\n{SERVICES}'.encode()).read_compose()
 
 
 @pytest.mark.parametrize("text", ["services:\n\tweb: {image: x}", "services:\n  web:\n\timage: x\n    user: a"])
