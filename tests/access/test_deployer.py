@@ -89,7 +89,7 @@ def test_the_example_deploys_production_and_previews_of_staging(team: Team) -> N
     team.flotilla("secret", "set", "--generate", "SHOP_PASSWORD")
     assert "answers" in team.flotilla("up", "--monitor=0")
     assert "Welcome" in team.lab.get(8080)
-    team.flotilla("down")  # what the next tests deploy listens nowhere, so it could not replace this
+    team.flotilla("down", "--volumes", "--yes")  # what the next tests deploy listens nowhere, and mounts nothing
 
     team.admin.flotilla("access", "limit", "pr-*", "memory=0", "cpus=0")  # local hosts lack those controllers
     preview = ("-p", "pr-7", "up", "--monitor=0", "--for=14d", "--host=pr-7.preview.example")

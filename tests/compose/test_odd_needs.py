@@ -36,8 +36,7 @@ class Project(project_folder.Project):
 @pytest.fixture
 def project(lab: Lab, tmp_path: Path) -> Iterator[Project]:
     yield (made := Project(lab, tmp_path))
-    if "shop" in made.flotilla("ls"):
-        made.flotilla("down", "--volumes", "--yes")
+    made.remove()
 
 
 def script(text: str, **more: Any) -> dict[str, Any]:

@@ -34,8 +34,7 @@ def project(lab: Lab, tmp_path: Path) -> Iterator[Project]:
     lab.revive()
     yield (made := Project(lab, tmp_path))
     lab.revive()
-    if "shop" in made.flotilla("ls"):
-        made.flotilla("down", "--volumes", "--yes")
+    made.remove()
 
 
 def megabytes(said: str) -> float:

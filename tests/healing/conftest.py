@@ -34,5 +34,4 @@ def shop(lab: Lab, tmp_path: Path) -> Iterator[Application]:
     yield (made := Application(lab, tmp_path / "shop"))
     lab.revive()
     wait("machines without faults", 200, lambda: not sick_machines.faults(lab))
-    if "shop" in made.flotilla("ls").split():
-        made.flotilla("down", "--volumes", "--yes")
+    made.remove()

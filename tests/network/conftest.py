@@ -26,8 +26,7 @@ lab = shared(_make_lab, pytest.Session)
 def shop(lab: Lab, tmp_path: Path) -> Iterator[peers.Application]:
     yield (made := peers.Application(lab, tmp_path / "shop"))
     lab.revive()
-    if "shop" in made.flotilla("ls").split():
-        made.flotilla("down", "--volumes", "--yes")
+    made.remove()
 
 
 @pytest.fixture
@@ -35,5 +34,4 @@ def other(lab: Lab, shop: peers.Application, tmp_path: Path) -> Iterator[peers.A
     """A second application, which may use the first, and so is removed before it."""
     yield (made := peers.Application(lab, tmp_path / "other", "other"))
     lab.revive()
-    if "other" in made.flotilla("ls").split():
-        made.flotilla("down")
+    made.remove()

@@ -26,6 +26,5 @@ lab = shared(_make_lab, pytest.Session)
 def project(request: pytest.FixtureRequest, lab: Lab, tmp_path: Path) -> Iterator[Project]:
     wait("machines that are ready", 180, lambda: lab.fleetctl("list-machines --fields=state").count("ready") == 3)
     yield (made := Project(lab, tmp_path, lab.hosts[0 if request.param == "docker" else 2]))
-    if "shop" in made.flotilla("ls"):
-        made.flotilla("down", "--volumes", "--yes")
+    made.remove()
     assert not any(lab.on_all("docker ps --all --quiet --filter=label=flotilla").values())

@@ -169,8 +169,8 @@ def _check_that_nothing_is_left(cluster: FaultCluster) -> None:
     cluster.lab.play(SHOP, service_state="absent")
     for key in cluster.keys("unit"):
         assert _ask(cluster[0], "DELETE", key.removeprefix("unit/")) == 204
-    # the cluster's, the machines', and that of the shop's volume, which stays
-    kinds = {"leader", "notices", "presence", "peer", "endpoints", "volume"}
+    # the cluster's, the machines', and those of the shop's volume and history, which stay
+    kinds = {"leader", "notices", "presence", "peer", "endpoints", "volume", "removed", "release", "file"}
     place_of_data = "target/goods@1.service"
 
     def has_no_others() -> bool:

@@ -44,6 +44,11 @@ class Project:
         assert fails in (None, bool(process.returncode)), said
         return said
 
+    def remove(self) -> None:
+        """Leave nothing for the next test, also after a ``down``: no volume, and no history to be compared with."""
+        said = self.flotilla("down", "--volumes", "--yes", fails=None)
+        assert f"\n{self.name} is removed." in f"\n{said}" or f"has no application {self.name}" in said, said
+
     def up(self, *words: str, fails: bool = False, **services: Any) -> str:
         if services:
             self.write({"compose.yaml": json.dumps({"services": services})})

@@ -146,8 +146,9 @@ def shop(lab: Lab, tmp_path: Path) -> Iterator[Shop]:
     lab.revive()
     if any(one.draining for one in lab.machines()):
         lab.fleetctl(f"undrain --no-block {' '.join(lab.hosts)}")
-    for one in json.loads(lab.on(lab.hosts[0], "flotilla ls --format=json")):
-        lab.on(lab.hosts[0], f"flotilla -p {one['name']} down --yes")
+    names = [one["name"] for one in json.loads(lab.on(lab.hosts[0], "flotilla ls --format=json"))]
+    for name in names:
+        lab.on(lab.hosts[0], f"flotilla -p {name} down --yes")
     lab.on_all("docker ps --all --quiet | xargs -r docker rm --force")
     with lab.connect() as session:
         cluster = Cluster(session)
@@ -155,6 +156,8 @@ def shop(lab: Lab, tmp_path: Path) -> Iterator[Shop]:
         while statuses := cluster.take_inventory().volumes:
             for status in [one for one in statuses if one.kind != STANDBY] or statuses:
                 cluster.remove_volume(*status.volume.key)
+    for name in {*names, "shop"}:
+        Shop(lab, tmp_path, name).remove()
     lab.on_all("rm -rf /srv/shop /opt/shop /var/tmp/filler; docker volume ls --quiet | xargs -r docker volume rm")
 
 
