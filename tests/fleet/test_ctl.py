@@ -24,10 +24,10 @@ from flotilla.cli.fleetctl.main import COMMANDS, main
 from flotilla.client import session as ctl_session
 from flotilla.client import wait
 from flotilla.client.api import Client
+from flotilla.client.flags import Options
 from flotilla.client.ssh import ANY_GROUP, as_root
 from flotilla.common.unit.events import taken
 from flotilla.common.unit.progress import ENDED, GRACE, LOOPING, REFUSED, UNPLACED
-from flotilla.fleetd.api import answers, handlers
 from flotilla.fleetd.cluster.remote_exec import Answer, Request
 from flotilla.store.model import Machine
 
@@ -881,13 +881,10 @@ def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.fixture
-def upstream(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The server knows as little of asking machines as upstream's: its answer to such paths is recorded so."""
-
-    async def unknown(*_arguments: object) -> None:
-        raise answers.ApiError(404)
-
-    monkeypatch.setattr(handlers.Handlers, "_execute", unknown)
+def over_ssh(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each command has --ssh."""
+    is_on = Options.on
+    monkeypatch.setattr(Options, "on", lambda options, name: name == "ssh" or is_on(options, name))
 
 
 def remote_lines(command: str, *unless_in: str) -> list[str]:
@@ -895,7 +892,7 @@ def remote_lines(command: str, *unless_in: str) -> list[str]:
     return shlex.join(as_root(command.split(), unless_in)).splitlines()
 
 
-def test_status_through_ssh(ctl: Ctl, programs: Path, upstream: None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_status_through_ssh(ctl: Ctl, programs: Path, over_ssh: None, monkeypatch: pytest.MonkeyPatch) -> None:
     ctl.ok("start", "hello.service")
     monkeypatch.setenv("FAKE_STATUS", "3")
     result = ctl("status", "--ssh-port=2222", "hello")
@@ -906,7 +903,7 @@ def test_status_through_ssh(ctl: Ctl, programs: Path, upstream: None, monkeypatc
     ]
 
 
-def test_flags_of_ssh(ctl: Ctl, upstream: None, programs: Path) -> None:
+def test_flags_of_ssh(ctl: Ctl, over_ssh: None, programs: Path) -> None:
     ctl.ok("start", "hello.service")
     flags = ["--ssh-username=core", "--ssh-timeout=3", "--strict-host-key-checking=false", "--known-hosts-file=/k"]
     assert ctl.ok(*flags, "journal", "-f", "--lines", "3", "--output=cat", "--sudo", "hello").splitlines() == [
@@ -918,7 +915,7 @@ def test_flags_of_ssh(ctl: Ctl, upstream: None, programs: Path) -> None:
     assert "StrictHostKeyChecking=ask" in ctl.ok("--strict-host-key-checking=true", "status", "hello").splitlines()
 
 
-def test_on_this_machine_nothing_goes_over_ssh(ctl: Ctl, upstream: None, programs: Path, tmp_path: Path) -> None:
+def test_on_this_machine_nothing_goes_over_ssh(ctl: Ctl, over_ssh: None, programs: Path, tmp_path: Path) -> None:
     ctl.ok("start", "hello.service")
     (tmp_path / "machine-id").write_text(F1 + "\n")
     assert ctl.ok("journal", "hello").splitlines() == [
@@ -928,7 +925,7 @@ def test_on_this_machine_nothing_goes_over_ssh(ctl: Ctl, upstream: None, program
 
 
 def test_global_units_on_all_machines_in_turn_or_on_one(
-    ctl: Ctl, upstream: None, programs: Path, tmp_path: Path
+    ctl: Ctl, over_ssh: None, programs: Path, tmp_path: Path
 ) -> None:
     ctl.ok("start", "glob.service")
     ctl.settle(lambda: (F3, "glob.service") in ctl.store.published)
@@ -1009,13 +1006,13 @@ def test_a_tunnel_that_cannot_be_opened(ctl: Ctl, programs: Path) -> None:
     assert (result.status, result.err) == (1, "cannot open a tunnel to gate: ssh ended with status 255\n")
 
 
-def test_without_ssh(ctl: Ctl, upstream: None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_ssh(ctl: Ctl, over_ssh: None, monkeypatch: pytest.MonkeyPatch) -> None:
     ctl.ok("start", "hello.service")
     monkeypatch.setenv("PATH", "/nonexistent")
     assert ctl("status", "hello").err == "cannot run ssh: there is no such program on this machine\n"
 
 
-def test_places_that_are_gone(ctl: Ctl, upstream: None) -> None:
+def test_places_that_are_gone(ctl: Ctl, over_ssh: None) -> None:
     ctl.ok("start", "hello.service")
     ctl.store.present[F1] = Machine(F1)
     assert ctl("status", "hello").err.startswith(f"Machine {F1} has no address that fleet knows")

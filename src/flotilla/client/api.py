@@ -204,27 +204,18 @@ class Client(FleetApi):
 
     # what machines say of units
 
-    def ask(self, what: str, unit: str, machine: str, timeout: float | None, **query: str) -> Answer | None:
-        """The machine's ``status``, ``journal`` or ``restart`` of a unit; None when the server cannot ask."""
+    def ask(self, what: str, unit: str, machine: str, timeout: float | None, **query: str) -> Answer:
+        """The machine's ``status``, ``journal`` or ``restart`` of a unit."""
         connection, response = self._ask(what, unit, machine, timeout, query)
         text = self._whole(connection, response, timeout)
-        if self._cannot_ask(response.status, text):
-            return None
-        if response.status != 200:
-            self._answer(response.status, text, missing=False)
         code = response.headers.get("x-exit-status", "0")
         return Answer(text.decode("utf-8", "replace"), int(code) if code.isdecimal() else 1)
 
-    def follow(self, unit: str, machine: str, **query: str) -> Stream | None:
-        """The journal of a unit as it grows, until the server ends it; None when the server cannot ask."""
+    def follow(self, unit: str, machine: str, **query: str) -> Stream:
+        """The journal of a unit as it grows, until the server ends it."""
         connection, response = self._ask("journal", unit, machine, self.timeout, {**query, "follow": "1"})
-        if response.status == 200:
-            connection.set_timeout(None)
-            return Stream(connection, response)
-        text = self._whole(connection, response, self.timeout)
-        if not self._cannot_ask(response.status, text):
-            self._answer(response.status, text, missing=False)
-        return None
+        connection.set_timeout(None)
+        return Stream(connection, response)
 
     def _ask(
         self, what: str, unit: str, machine: str, timeout: float | None, fields: dict[str, str]
@@ -232,7 +223,10 @@ class Client(FleetApi):
         method = "POST" if what == "restart" else "GET"
         query = urlencode({"machineID": machine, **fields}, errors="surrogateescape")
         path = f"{PREFIX}/units/{path_part(unit)}/{what}?{query}"
-        return self.open(method, path, timeout)
+        connection, response = self.open(method, path, timeout)
+        if response.status != 200:
+            self._answer(response.status, self._whole(connection, response, timeout), missing=False)
+        return connection, response
 
     def open(self, method: str, path: str, timeout: float | None) -> tuple[Connection, HTTPResponse]:
         """A request on a connection of its own, and the answer whose body is still to be read."""
@@ -267,14 +261,6 @@ class Client(FleetApi):
             raise self.endpoint.explain(exc, timeout) from None
         finally:
             connection.close()
-
-    @staticmethod
-    def _cannot_ask(status: int, text: bytes) -> bool:
-        """Upstream's fleetd says nothing but 404 of paths that it does not know."""
-        try:
-            return status == 404 and not error_message(json.loads(text))
-        except ValueError:
-            return False
 
     def usage(self, machine: str) -> Json:
         """Figures of a machine's ``units``, and the moment ``at``. Several threads may ask."""

@@ -64,8 +64,6 @@ class Session:
         self.is_of_flotilla = is_of_flotilla
         """Whether its output is that of ``flotilla``, which speaks of replicas and host names."""
         self.options = options
-        self.asks = True
-        """Whether fleetd can ask machines for status, journal and restart, as far as is known."""
         self._client: Client | None = None
         self._machines: dict[str, Machine] | None = None
         self._names: dict[str, str] = {}

@@ -318,7 +318,7 @@ def read_last_lines(session: Session, name: str, machine: str) -> list[str]:
         answer = session.client.ask("journal", name, machine, session.client.timeout, lines="10", output="cat")
     except CtlError:  # the failure itself is reported, with or without the journal
         return []
-    return answer.text.splitlines() if answer else []
+    return answer.text.splitlines()
 
 
 def _tell_last_words(session: Session, name: str, machine: str) -> None:

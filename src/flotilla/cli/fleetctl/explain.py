@@ -131,7 +131,7 @@ def _tell(session: Session, unit: Unit) -> None:
     states = session.client.states(unit.name)
     figures: dict[str, Figures] = {}
     for state in states:
-        with suppress(CtlError):  # it has just gone, or has upstream's fleetd
+        with suppress(CtlError):  # it has just gone
             figures[state.machine_id] = session.client.usage(state.machine_id)["units"].get(unit.name, {})
     for sentence in explain(unit, states, list(session.machines().values()), figures):
         out(sentence)

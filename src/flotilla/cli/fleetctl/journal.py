@@ -16,6 +16,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple
 
@@ -39,7 +40,6 @@ from .remote import (
     machines_with_part,
     only_one,
     places,
-    run_on,
     split_place,
 )
 from .times import parse_time
@@ -210,8 +210,8 @@ def _label(session: Session, choice: Choice, source: Source) -> str:
     return f"{source.unit}@{session.short_name(source.machine)}: "
 
 
-def _said(session: Session, source: Source) -> Answer | None:
-    """What its machine says; None when this fleetd cannot ask machines."""
+def _said(session: Session, source: Source) -> Answer:
+    """What its machine says."""
     ask, seconds = session.client.ask, max(session.client.timeout, ASK_TIMEOUT)
     query = {"lines": session.options.text("lines"), **_period(session)}
     return ask("journal", *source, seconds, output=_output(session), **query)
@@ -228,8 +228,6 @@ def _all_at_once(session: Session, choice: Choice) -> int:
             err(f"{label}{exc}")
             result = 1
             continue
-        if answer is None:
-            raise CtlError(f"this fleetd cannot ask machines: name one replica, such as {source.unit}")
         for line in answer.text.splitlines():
             merger.add(source, line, label, 0)
         result = answer.code or result
@@ -278,17 +276,8 @@ class _Follower:
             self._start(source, self._session.options.number("lines"))
         threading.Thread(target=self._listen, daemon=True).start()
         while True:
-            try:
-                event = taken(self._events, self._merger.pause(time.monotonic()))
-            except queue.Empty:
-                event = None
-            if event is not None and event.kind == "unable":
-                name, machine = self._choice.name, self._choice.machine
-                placed = machines_of(self._session, f"{name}@{machine}" if machine else name)
-                only_one(self._session, placed, "follow")
-                return run_on(self._session, placed.machines[0], _command(self._session, placed.unit).words)
-            if event is not None:
-                self._take(event)
+            with suppress(queue.Empty):  # lines have waited long enough
+                self._take(taken(self._events, self._merger.pause(time.monotonic())))
             sys.stdout.write(self._merger.ready(time.monotonic()))
             sys.stdout.flush()
 
@@ -360,9 +349,6 @@ class _Follower:
             stream = self._client.follow(*source, output=_output(self._session), **query)
         except CtlError as exc:
             self._events.put(_Event("end", source, str(exc)))
-            return
-        if stream is None:
-            self._events.put(_Event("unable"))
             return
         if source not in self._streams:  # the unit has left before it was heard
             stream.close()

@@ -3,8 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """status, ssh, exec: what is done on a machine.
 
-status, journal and restart go through fleetd, which asks the machine. Where it cannot (upstream's), or with ``--ssh``,
-they are run here or through ssh.
+status, journal and restart go through fleetd, which asks the machine. With ``--ssh`` they are run here or through ssh.
 """
 
 from __future__ import annotations
@@ -154,19 +153,17 @@ class RemoteCommand(NamedTuple):
     query: Mapping[str, str] = MappingProxyType({})
 
 
-def send(session: Session, command: RemoteCommand, unit: str, machine: Machine) -> Answer | None:
-    """Through fleetd; None when it has to go over ssh."""
-    if session.options.on("ssh") or not session.asks:
-        return None
-    answer = session.client.ask(command.what, unit, machine.id, command.timeout, **command.query)
-    session.asks = answer is not None
-    return answer
+def send(session: Session, command: RemoteCommand, unit: str, machine: Machine) -> Answer:
+    """Return the machine's answer, which comes through fleetd or over ssh."""
+    if session.options.on("ssh"):
+        return _captured(session, machine, command.words)
+    return session.client.ask(command.what, unit, machine.id, command.timeout, **command.query)
 
 
 def _do(session: Session, command: RemoteCommand, unit: str, machine: Machine) -> int:
-    answer = send(session, command, unit, machine)
-    if answer is None:
+    if session.options.on("ssh"):
         return run_on(session, machine, command.words)
+    answer = send(session, command, unit, machine)
     sys.stdout.write(answer.text)
     sys.stdout.flush()
     return answer.code
@@ -229,8 +226,7 @@ def _status_json(session: Session, arguments: list[str]) -> int:
             result = result or 1
             continue
         for machine in places(session, unit, place).machines:
-            command = _status_command(session, unit)
-            answer = send(session, command, unit.name, machine) or _captured(session, machine, command.words)
+            answer = send(session, _status_command(session, unit), unit.name, machine)
             state = states.get(machine.id)
             told = {key: getattr(state, key, "") or None for key in ("load", "active", "sub")}
             base["reason"] = getattr(state, "error", "") or unit.reason or None

@@ -65,7 +65,7 @@ def _restart_on_each(session: Session, placed: PlacedUnit, command: RemoteComman
 
 
 def _restart(session: Session, unit: Unit, place: str) -> int:
-    """By systemctl where the unit is; with upstream's fleetd, which cannot ask for that, by stop and start."""
+    """By systemctl where the unit is."""
     name = unit.name
     if unit.desired_state == "loaded":
         session.client.put_unit(name, "launched")
@@ -75,13 +75,7 @@ def _restart(session: Session, unit: Unit, place: str) -> int:
     if unit.needs.is_global or session.options.on("ssh"):
         return _restart_on_each(session, placed, command)
     answer = send(session, command, name, placed.machines[0])
-    if answer is None:
-        session.client.put_unit(name, "loaded")
-        status = finish(session, [Goal(name, "loaded", stops=True)], "stop")
-        if status:
-            return status
-        session.client.put_unit(name, "launched")
-    elif answer.code:
+    if answer.code:
         err(answer.text.rstrip("\n") or f"systemctl restart {name} ended with status {answer.code}")
         return answer.code
     return finish(session, [Goal(name, "launched")], "start")
