@@ -324,16 +324,13 @@ class Client(FleetApi):
         """Do an :meth:`exchange` with a timeout of its own."""
         self._connection.set_timeout(seconds)
         try:
-            return self.exchange(method, path, body)
-        except (OSError, HTTPException) as exc:
-            self.close()
-            raise self.endpoint.explain(exc, seconds) from None
+            with self._explaining(seconds):
+                return self.exchange(method, path, body)
         finally:
             self._connection.set_timeout(self.timeout or None)
 
     def _exchange(self, method: str, path: str, body: object) -> tuple[int, Json, protocol.Version]:
-        self._debug_line(f"{method} {self.endpoint.url} {PREFIX}{path}")
-        response, text = self._send(method, path, None if body is None else json.dumps(body).encode())
+        response, text = self._send(method, path, body)
         told = response.headers
         server = protocol.read_server(told.get(protocol.HEADER, ""), told.get("server", ""))
         return response.status, self._answer(200, text, missing=False)[1], server
@@ -341,7 +338,18 @@ class Client(FleetApi):
     def _error(self, text: str) -> CtlError:
         return CtlError(text)
 
-    def _send(self, method: str, path: str, raw: bytes | None) -> tuple[HTTPResponse, bytes]:
+    @contextlib.contextmanager
+    def _explaining(self, timeout: float) -> Iterator[None]:
+        """Raise a failure of the kept connection as CtlError."""
+        try:
+            yield
+        except (OSError, HTTPException) as exc:
+            self.close()
+            raise self.endpoint.explain(exc, timeout) from None
+
+    def _send(self, method: str, path: str, body: object) -> tuple[HTTPResponse, bytes]:
+        self._debug_line(f"{method} {self.endpoint.url} {PREFIX}{path}")
+        raw = None if body is None else json.dumps(body).encode()
         headers = {"Accept": "application/json", protocol.HEADER: protocol.OURS.text}
         if raw is not None:
             headers["Content-Type"] = "application/json"
@@ -354,7 +362,7 @@ class Client(FleetApi):
             if not reused:
                 raise
             # The server closed a connection that lay idle: every request here may be sent twice.
-            return self._send(method, path, raw)
+            return self._send(method, path, body)
         return response, text
 
     def _take_warning(self, response: HTTPResponse) -> HTTPResponse:
@@ -367,13 +375,8 @@ class Client(FleetApi):
             print(f"DEBUG {text}", file=sys.stderr)
 
     def _request(self, method: str, path: str, body: object = None, missing: bool = False) -> tuple[int, Json]:
-        raw = None if body is None else json.dumps(body).encode()
-        self._debug_line(f"{method} {self.endpoint.url} {PREFIX}{path}")
-        try:
-            response, text = self._send(method, path, raw)
-        except (OSError, HTTPException) as exc:
-            self.close()
-            raise self.endpoint.explain(exc, self.timeout) from None
+        with self._explaining(self.timeout):
+            response, text = self._send(method, path, body)
         self._debug_line(f"{response.status} {len(text)} bytes")
         return self._answer(response.status, text, missing)
 
