@@ -16,6 +16,7 @@ from flotilla.common.unit.file import parse_unit
 from flotilla.common.unit.option import UnitOption
 from flotilla.etcd import Etcd, op_put
 from flotilla.fleetd.daemon import metrics_of
+from flotilla.fleetd.leader.alarms import Sender
 from flotilla.fleetd.leader.notifier import Notifier
 from flotilla.store.model import JobState, Unit
 
@@ -90,7 +91,10 @@ async def test_metrics_tell_who_leads_and_what_is_there(cluster: Cluster) -> Non
     await cluster.until_running("x.service")
     found: dict[str, dict[str, float]] = {}
     for letter, machine in cluster.machines.items():
-        notifier = Notifier(machine.leader, machine.presence, machine.agent.refresh, machine.directory / "login")
+        sender = Sender("", machine.id, machine.state_files, is_member=False)
+        notifier = Notifier(
+            machine.leader, machine.presence, machine.agent.refresh, machine.directory / "login", sender
+        )
         metrics = metrics_of(machine.leader, machine.agent, machine.presence, machine.etcd, notifier)
         lines = metrics.render().splitlines()
         found[letter] = {line.split()[0]: float(line.split()[1]) for line in lines if not line.startswith("#")}

@@ -18,9 +18,10 @@ from world import A, B, C, unit
 
 from flotilla.cli.fleetctl.main import main
 from flotilla.etcd import KV, op_delete, op_put
-from flotilla.fleetd.leader import alarms, notifier
+from flotilla.fleetd.leader import alarms, notice_list, notifier
 from flotilla.fleetd.leader import notices as n
 from flotilla.fleetd.leader.loop import LeaderLoop
+from flotilla.fleetd.leader.outbox import Message, Outbox
 from flotilla.fleetd.leader.records import ClusterRecords
 from flotilla.fleetd.maintenance import member
 from flotilla.runtime.state_files import StateFiles
@@ -162,17 +163,21 @@ def test_what_a_machine_tells_that_is_cut_off_or_frozen() -> None:
 
 def test_a_problem_is_told_when_it_lasts_and_over_when_it_stays_away() -> None:
     problem = n.Notice("unit", "u", "it\nends\x1b[2J", lasts=100)
-    seen: dict[str, n.Seen] = {}
+    seen: dict[str, notice_list.Seen] = {}
     told = []
     # seen now and then for 200 s, as a unit that is up in between, and then no more
     for moment in range(0, 400, 10):
-        seen = n.observe(seen, [problem] if moment <= 200 and moment % 50 == 0 else [], moment, 1000 + moment)
-        told += [moment] if n.due(seen) else []
+        seen = notice_list.observe(seen, [problem] if moment <= 200 and moment % 50 == 0 else [], moment, 1000 + moment)
+        told += [moment] if notice_list.due(seen) else []
     assert (told[0], told[-1]) == (100, 280)
-    seen = n.observe({}, [problem], 0, 1000)
-    assert n.due(n.observe(seen, [], 80, 1080)) == n.due(n.observe(seen, [problem], 80, 1080)) == ()
-    seen = n.observe(n.observe(seen, [problem], 50, 1050), [problem], 100, 1100)
-    assert n.due(seen) == (replace(problem, text="it ends?[2J", since=1000),)
+    seen = notice_list.observe({}, [problem], 0, 1000)
+    assert (
+        notice_list.due(notice_list.observe(seen, [], 80, 1080))
+        == notice_list.due(notice_list.observe(seen, [problem], 80, 1080))
+        == ()
+    )
+    seen = notice_list.observe(notice_list.observe(seen, [problem], 50, 1050), [problem], 100, 1100)
+    assert notice_list.due(seen) == (replace(problem, text="it ends?[2J", since=1000),)
 
 
 def test_two_holders_of_a_floating_address_are_a_notice() -> None:
@@ -188,24 +193,24 @@ def test_two_holders_of_a_floating_address_are_a_notice() -> None:
 
 def test_another_engine_goes_on_with_what_was_told() -> None:
     old = n.Notice("unit", "u", "old", since=7)
-    seen = n.remembered([old], 0)
-    seen = n.observe(seen, [n.Notice("unit", "u", "new", lasts=600)], 10, 1000)
-    assert [(notice.text, notice.since) for notice in n.due(seen)] == [("new", 7)]
+    seen = notice_list.recall([old], {}, 0, 0)
+    seen = notice_list.observe(seen, [n.Notice("unit", "u", "new", lasts=600)], 10, 1000)
+    assert [(notice.text, notice.since) for notice in notice_list.due(seen)] == [("new", 7)]
 
 
 def test_nobody_knows_whether_warnings_of_an_absent_machine_are_over() -> None:
-    seen = n.remembered([n.Notice("machine", "a disk", "full", machine=A)], 0)
+    seen = notice_list.recall([n.Notice("machine", "a disk", "full", machine=A)], {}, 0, 0)
     for moment in range(10, 500, 10):
-        seen = n.observe(seen, [], moment, 0, away=[A])
-    assert n.due(seen)
-    assert not n.observe(seen, [], 500 + n.OVER, 0)
+        seen = notice_list.observe(seen, [], moment, 0, away=[A])
+    assert notice_list.due(seen)
+    assert not notice_list.observe(seen, [], 500 + notice_list.OVER, 0)
 
 
 def test_a_machine_that_is_back_is_not_to_be_drained() -> None:
     (gone,) = n.of_machines({A: "one/10.0.0.1"}, ClusterRecords(KEYS, ()))
-    seen = {gone.key: n.Seen(gone, 0, n.LATER)}
-    assert [notice.key for notice in n.due(seen, [B])] == [gone.key]
-    assert n.due(seen, [A, B]) == ()
+    seen = {gone.key: notice_list.Seen(gone, 0, n.LATER)}
+    assert [notice.key for notice in notice_list.due(seen, [B])] == [gone.key]
+    assert notice_list.due(seen, [A, B]) == ()
 
 
 async def test_a_member_of_etcd_that_is_no_machine_is_heard_and_gets_no_units() -> None:
@@ -223,10 +228,35 @@ async def test_a_member_of_etcd_that_is_no_machine_is_heard_and_gets_no_units() 
 
 def test_the_record_in_etcd() -> None:
     notices = (n.Notice("unit", "u", "text", A, 5),)
-    record = n.Record(notices, {A: "10.0.0.1"}, {"unit u": "text"}, {"https://10.0.0.1:2379": False})
+    outbox = Outbox((Message("unit u", "text", 5),), {"unit u": "text"}, failures={"shop": "token"}, serial=3)
+    record = n.Record(notices, {A: "10.0.0.1"}, outbox, {"https://10.0.0.1:2379": False}, sender=A)
     assert n.decode(n.encode(record)) == record
     for text in ("", "[]", "{}", '{"notices":[{}],"machines":{},"told":{}}', n.encode(record).replace(":5", ':"5"')):
         assert n.decode(text) == n.Record()
+
+
+def test_the_record_of_protocols_2_and_3_opens() -> None:
+    record = n.decode(
+        '{"etcd":{"https://10.0.0.1:2379":true},"failures":{"shop":"token"},"let_go":["b"],"machines":{"a":"one"},'
+        '"notices":[{"kind":"unit","machine":"","public":true,"since":5,"subject":"u","text":"text"}],'
+        '"told":{"unit u":"text"}}'
+    )
+    notices = (n.Notice("unit", "u", "text", since=5, public=True),)
+    outbox = Outbox(told={"unit u": "text"}, failures={"shop": "token"})
+    assert record == n.Record(notices, {"a": "one"}, outbox, {"https://10.0.0.1:2379": True}, ("b",))
+
+
+def test_a_long_list_keeps_each_cause_and_says_how_many_are_missing() -> None:
+    many = [n.Notice("unit", f"web@{number}.service", "has failed") for number in range(150)]
+    backup = n.Notice("release", "shop backup", "the backup has failed")
+    listed = notice_list.shorten([*many, backup])
+    assert (len(listed), listed[-2], listed[-1].text) == (notice_list.MOST, backup, "and 52 more")
+    assert notice_list.shorten(many[: notice_list.MOST]) == tuple(many[: notice_list.MOST])
+
+
+def test_a_text_of_any_length_fits_a_call_of_the_command() -> None:
+    line = n.make_line("word " * 100_000)
+    assert (len(line) <= n.MOST_CHARACTERS, n.make_line(line)) == (True, line)
 
 
 # -- how they reach people ------------------------------------------------------
@@ -243,7 +273,8 @@ class NoticeRig:
         self.presence = Presence(self.etcd, KEYS, Machine(machine, "10.0.0.1"), 30, state_files, later, later)  # type: ignore[arg-type]
         self.presence.problem = ""
         self.presence.lease = Lease(self.etcd, 1, 10**9, notifier.now())  # type: ignore[arg-type]
-        self.notifier = notifier.Notifier(self.leader, self.presence, later, self.login, "command")
+        self.sender = alarms.Sender("", machine, state_files, is_member=False)
+        self.notifier = notifier.Notifier(self.leader, self.presence, later, self.login, self.sender)
 
     async def lead(self) -> None:
         assert await self.leader._campaign()
@@ -266,22 +297,17 @@ async def test_the_leader_lists_keys_that_expire(tmp_path: Path) -> None:
         return [n.Notice("access", "ci", "the access key ci expires")]
 
     rig = NoticeRig(EtcdServer(), tmp_path, A)
-    rig.notifier = notifier.Notifier(rig.leader, rig.presence, later, rig.login, list_expiring=list_expiring)
+    rig.notifier = notifier.Notifier(
+        rig.leader, rig.presence, later, rig.login, rig.sender, list_expiring=list_expiring
+    )
     await rig.lead()
     await rig.look()
     assert "the access key ci expires" in rig.login.read_text()
 
 
-async def test_the_command_is_told_once_by_one_machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    clock, works, told = [1000.0], [False], []
-
-    def run(path: str, text: str) -> bool:
-        told.append(text)
-        return works[0]
-
+async def test_every_machine_shows_the_list_at_a_login(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    clock, server = [1000.0], EtcdServer()
     monkeypatch.setattr(notifier, "now", lambda: clock[0])
-    monkeypatch.setattr(alarms, "run_command", run)
-    server = EtcdServer()
     full = encode_machine(Machine(B, "10.0.0.2", warnings=(DISK.format(90),)))
     server.txn([], [op_put(KEYS.presence(B), full)], [])
     first, second = NoticeRig(server, tmp_path / "a", A), NoticeRig(server, tmp_path / "b", B)
@@ -289,39 +315,12 @@ async def test_the_command_is_told_once_by_one_machine(tmp_path: Path, monkeypat
     await first.look()
     await second.look()
     line = f"machine bbbbbbbb.../10.0.0.2: {DISK.format(90)}"
-    assert told == [f"new: {line}"]
     assert second.login.read_text() == f"This cluster needs attention (fleetctl notices):\n* {line}\n"
-
-    # It failed: that is a notice, too, and it is tried again after a while.
-    clock[0] += 10
-    await first.look()
-    assert {notice.kind for notice in first.notifier.notices} == {"machine", "command"}
-    assert len(told) == 1
-    works[0] = True
-    clock[0] += notifier.RETRY_FIRST
-    await first.look()
-    assert told == [f"new: {line}"] * 2
-
-    # Neither the same engine nor the next one, nor other figures tell it again.
-    await first.look()
-    await first.leader.resign()
-    first.leader.leading = False
-    fuller = full.replace("90%", "91%")
-    server.txn([], [op_put(KEYS.presence(B), fuller)], [])
-    await second.lead()
-    await second.look()
-    await second.look()
-    assert len(told) == 2
-    assert "91%" in second.login.read_text()
-
     server.txn([], [op_put(KEYS.presence(B), encode_machine(Machine(B, "10.0.0.2")))], [])
-    clock[0] += n.OVER + notifier.RETRY_FIRST
-    await second.look()
-    await second.look()
-    assert told[2:] == [f"over: {line}"]
+    clock[0] += notice_list.OVER
     await first.look()
-    assert not first.login.exists()
-    assert not second.login.exists()
+    await second.look()
+    assert (first.login.exists(), second.login.exists()) == (False, False)
 
 
 async def test_a_machine_that_has_never_reached_etcd_says_so_at_a_login(

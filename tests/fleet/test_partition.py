@@ -67,9 +67,9 @@ async def test_a_leader_sends_no_heartbeat_while_etcd_is_silent(pair: Pair, monk
     monkeypatch.setattr(alarms, "HEARTBEAT_SECONDS", 0.0)
     monkeypatch.setattr(notifier, "LOOK_SECONDS", 0.05)
     await pair.b.leader.resign()
-    beat = asyncio.create_task(
-        notifier.Notifier(a.leader, a.presence, AsyncMock(), a.directory, heartbeat="url").beat()
-    )
+    sender = alarms.Sender("", "a", a.state_files, is_member=False)
+    own = notifier.Notifier(a.leader, a.presence, AsyncMock(), a.directory / "motd", sender, heartbeat="url")
+    tasks = [asyncio.create_task(job) for job in (own.run(), own.beat())]
     try:
         await wait_async("a heartbeat", 15, lambda: send.called)
         pair.proxy.cut()
@@ -80,7 +80,7 @@ async def test_a_leader_sends_no_heartbeat_while_etcd_is_silent(pair: Pair, monk
         pair.proxy.heal()
         await wait_async("the next heartbeat", 30, lambda: send.called)
     finally:
-        await cancel_and_wait(beat)
+        await cancel_and_wait(*tasks)
 
 
 async def test_a_run_unit_goes_on_and_after_healing_there_is_one(pair: Pair) -> None:

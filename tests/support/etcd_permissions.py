@@ -21,7 +21,7 @@ KEYS = (
         for kind, rest in (
             *(("assign", "/x.service"), ("state", "/x.service"), ("presence", ""), ("metadata", "/x")),
             *(("ask", "/1"), ("answer", "/1/0"), ("cut", "/job.service"), ("announce", "/web/web@1.service")),
-            *(("job", "/job.service"), ("promisers", "")),
+            *(("job", "/job.service"), ("promisers", ""), ("away", "")),
         )
         for whose in ("own", "other")
     ),
@@ -36,6 +36,7 @@ WRITES = {
         "cut/{own}/",
         "job/{own}/",
         "promisers/{own}",
+        "away/{own}",
     ),
     "engine": ("leader", "target/", "assign/", "move/"),
     "api": ("unit/", "metadata/", "drain/", "move/", "ask/", "answer/", "member/", "protection/", "job/"),

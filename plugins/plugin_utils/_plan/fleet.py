@@ -151,6 +151,7 @@ MACHINE = (
     "endpoints/{id}",
     "requests/{id}",
     "promisers/{id}",
+    "away/{id}",
 )
 
 

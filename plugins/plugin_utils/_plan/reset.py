@@ -49,7 +49,9 @@ def _shared_folders(host: Host) -> dict[str, t.Any]:
     """Return the folders that only this collection uses, as a service without a unit: they go whatever the host ran."""
     # the bundle stays, as packages do
     releases = etcd_programs.ROOT if host.layout.has_bundle else "/opt/flotilla"
-    state = [f"/var/lib/flotilla/{name}" for name in ("backup-copies", "images", "updates", "volumes", "network")]
+    state = [
+        f"/var/lib/flotilla/{name}" for name in ("alarms", "backup-copies", "images", "updates", "volumes", "network")
+    ]
     others = ["/etc/flotilla", "/var/cache/flotilla/restic", "/run/flotilla-network", KEY_DIRECTORY, ETCD_WAITS]
     return removed({"name": "flotilla-reset.service"}, [releases, host.layout.library, *state, *others])
 
@@ -57,7 +59,8 @@ def _shared_folders(host: Host) -> dict[str, t.Any]:
 def _keys(host: Host) -> list[dict[str, t.Any]]:
     """All others of a machine end with its lease."""
     prefix, machine = normal_prefix(host.values["fleet_etcd_key_prefix"]), host.facts["machine_id"]
-    single = [{"key": f"{prefix}{kind}/{machine}"} for kind in ("drain", "peer", "endpoints", "requests", "promisers")]
+    kinds = ("drain", "peer", "endpoints", "requests", "promisers", "away")
+    single = [{"key": f"{prefix}{kind}/{machine}"} for kind in kinds]
     return [*single, {"key": f"{prefix}metadata/{machine}/", "prefix": True}]
 
 

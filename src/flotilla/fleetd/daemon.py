@@ -56,7 +56,7 @@ from .data.upkeep import VolumeUpkeep
 from .exported_metrics import metrics_of
 from .host import supervisor_client
 from .host.systemd import ActiveState, Ended, Systemd, SystemdError
-from .leader.alarms import OutageAlarm
+from .leader.alarms import Sender
 from .leader.loop import LeaderLoop
 from .leader.notifier import Notifier
 from .maintenance import member
@@ -293,17 +293,17 @@ class Daemon:
         self.health = HealthCheck(config, self.etcd, lambda: self.leader.leading, *tell)
         self._unhealthy: tuple[str, ...] = ()
         login = Path(config.state_directory).parent / "motd"
-        command = config.notify_command
-        outage = OutageAlarm(command, self.machine.name, state_files) if command and config.etcd_member else None
+        sender = Sender(
+            config.notify_command, self.machine.name, state_files.open_lasting("alarms"), config.etcd_member
+        )
         expiring = KeyUses(self.registry.etcd, keys).list_notices
         self.notifier = Notifier(
             self.leader,
             self.presence,
             self.health.look,
             login,
-            command,
+            sender,
             config.heartbeat_url,
-            outage,
             list_expiring=expiring,
             judge_data=list_data_notices,
         )
@@ -518,9 +518,12 @@ class Daemon:
             with contextlib.suppress(OSError, subprocess.TimeoutExpired):  # systemd would start no fleetd either
                 await asyncio.to_thread(fence_command.fence_later, seconds, command)
         drain = await self._is_final_stop()
+        if drain:
+            await self.notifier.announce_shutdown()
         await self.shutdown_drain.run()
         if drain and self._gives_last_copy():
             await self.registry.volumes.hand_over(self.machine.id)
+        await self.notifier.hand_over()
         with contextlib.suppress(e.EtcdError):  # the lease ends by itself
             await self.leader.resign()
         if not drain:

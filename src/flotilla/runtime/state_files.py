@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import logging
+import os
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -23,6 +24,11 @@ class StateFiles:
     def __init__(self, directory: Path) -> None:
         self.directory = directory
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+
+    def open_lasting(self, name: str) -> StateFiles:
+        """Return the files in the unit's ``StateDirectory=`` of this name, which outlive a reboot; else some here."""
+        given = [Path(path) for path in os.environ.get("STATE_DIRECTORY", "").split(":")]
+        return StateFiles(next((path for path in given if path.name == name), self.directory / "lasting"))
 
     def _path(self, name: str) -> Path:
         return self.directory / f"{name}.json"

@@ -6,7 +6,7 @@
 * ``unit/NAME``: a unit's options and desired state. ``target/NAME``: its machine, or why it has none.
 * ``assign/MACHINE/NAME``: its content for that machine. ``state/MACHINE/NAME``: what the machine reports, on its lease.
 * ``presence/``, ``member/``: machines, and members of etcd that are none, on leases. ``drain/``, ``metadata/``: what
-  was set for them. ``leader``: the leader. ``notices``: what needs attention.
+  was set for them. ``leader``: the leader. ``notices``: what needs attention. ``away/``: announced shutdowns.
 * ``ask/``, ``answer/``: short calls between machines. ``move/``: what ``rebalance`` asks for.
 * ``job/``: the last and next run of a scheduled job. ``cut/``: when a run was stopped in the middle.
 * ``peer/``, ``endpoints/``, ``requests/``: a machine's tunnel, its containers, and the draining ones that its proxy
@@ -71,6 +71,9 @@ class Keys:
 
     def drain(self, machine: str) -> str:
         return f"{self.prefix}drain/{machine}"
+
+    def away(self, machine: str) -> str:
+        return f"{self.prefix}away/{machine}"
 
     def move(self, name: str) -> str:
         return f"{self.prefix}move/{name}"
@@ -139,6 +142,6 @@ class Keys:
         if kind in OF_MACHINES:
             machine, _slash, name = rest.partition("/")
             return kind, machine, name
-        if kind in ("presence", "member", "drain", "peer", "endpoints", "requests", "promisers"):
+        if kind in ("presence", "member", "drain", "away", "peer", "endpoints", "requests", "promisers"):
             return kind, rest, ""
         return kind, "", rest

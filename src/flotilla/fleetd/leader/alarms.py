@@ -11,20 +11,29 @@ import json
 import logging
 import secrets
 import subprocess
+import time
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import aiohttp
 
+from ... import etcd as e
+from ...common import codec
 from ...runtime.clock import now
 from ...runtime.state_files import StateFiles
+from . import notice_list, outbox
+from .notices import ETCD_FULL, Notice, describe_stall
 
 log = logging.getLogger(__name__)
 
 COMMAND_SECONDS = 60
 #: Seconds between two heartbeats, and that one may take.
 HEARTBEAT_SECONDS, HEARTBEAT_TIMEOUT = 60.0, 10.0
-#: Seconds without a quorum after which a member of etcd says so. An election or a member's restart is over sooner.
-OUTAGE_SECONDS = 25.0
+RETRY_FIRST, RETRY_MOST = 60.0, 900.0  # seconds after which the command is tried again when it has failed
+DISK_SECONDS = 2.0  # for which a disk may delay an alarm
+#: A host's warning. The leader makes a notice of it, which its own command may be able to send.
+UNDELIVERED = "fleet_notify_command keeps failing here, and alarms wait: 'journalctl -t fleet-notify' there tells why"
+_RECORD = "outbox"
 
 
 def command_line(path: str, text: str) -> list[str]:
@@ -81,28 +90,122 @@ async def send_heartbeat(path: str) -> str:
         return f"it cannot be requested ({type(error).__name__})"
 
 
-class OutageAlarm:
-    """What a member of etcd sends while there is no quorum, and so no leader: once, and once when that is over.
+async def try_write(client: e.Etcd, key: str) -> e.EtcdError | None:
+    """Return why etcd takes no write to a key, or None. Nothing is written.
 
-    :param command: the path of the file with the command
+    No key has the revision 1. The transaction needs a quorum all the same, and a full etcd refuses it for its put.
+    """
+    try:
+        await client.txn([e.if_mod(key, 1)], [e.op_put(key, "")])
+    except e.EtcdError as error:
+        return error
+    return None
+
+
+class Sender:
+    """Keeps a host's outbox, and runs the command until that is empty. It needs neither etcd nor a disk that works.
+
+    :param command: the path of the file with the command; "" for none
     :param name: of this host
+    :param lasting: where the outbox outlives a reboot
+    :param is_member: whether this host is one of etcd. Only those speak without a leader, so that few say the same
     """
 
-    def __init__(self, command: str, name: str, state_files: StateFiles) -> None:
-        self._command, self._name, self._state_files = command, name, state_files
-        self._is_told = state_files.read("outage").get("told") is True
-        self._since: float | None = None
-        self._sending: asyncio.Future[bool] | None = None
+    def __init__(self, command: str, name: str, lasting: StateFiles, is_member: bool) -> None:
+        self.command, self._name, self._lasting, self._is_member = command, name, lasting, is_member
+        self.outbox = self._saved = lasting.load(_RECORD, outbox.Outbox) or outbox.Outbox()
+        self.failures = 0
+        """Of the command, in a row."""
+        self.on_sent: Callable[[], Awaitable[object]] = lambda: asyncio.sleep(0)
+        self._stalls = notice_list.recall((), self.outbox.own, now(), time.time())
+        self._failed_at, self._failed_keys = 0.0, set[str]()
+        self._sending: asyncio.Task[None] | None = None
+        self._saving: asyncio.Task[None] | None = None
 
-    def observe(self, problem: str) -> None:
-        """Take note of why etcd cannot be used now; "" if it can."""
-        self._since = (now() if self._since is None else self._since) if problem else None
-        is_due = self._since is not None and now() - self._since >= OUTAGE_SECONDS
-        if (is_due, bool(problem)) == (not self._is_told,) * 2 and (self._sending is None or self._sending.done()):
-            # first, as a message that may have been sent is not sent again
-            self._is_told = is_due
-            self._state_files.keep("outage", {"told": is_due})
-            text = f"{self._name} reaches no quorum of etcd, so nothing is restarted elsewhere or deployed"
-            hint = "bring the other machines back; 'systemctl status etcd' on each member tells more"
-            text = f"new: {text} ({problem}): {hint}" if is_due else f"over: {text}"
-            self._sending = asyncio.ensure_future(asyncio.to_thread(run_command, self._command, text))
+    @property
+    def is_overdue(self) -> bool:
+        return bool(self.command) and outbox.is_overdue(self.outbox, time.time())
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """What the leader is to know of a host that does not lead."""
+        return (UNDELIVERED,) if self.is_overdue and self.failures else ()
+
+    @property
+    def stalls(self) -> tuple[Notice, ...]:
+        """Why etcd has taken no writes for a while, as far as this host is the one to say so."""
+        return notice_list.due(self._stalls)
+
+    async def watch_etcd(self, client: e.Etcd, own_key: str, leader_key: str, leads: bool = False) -> bool:
+        """Return whether etcd is proved to take writes. If it does not, that is posted when it has lasted.
+
+        :param own_key: one that the client may write
+        """
+        if not (leads or self._stalls or (self.command and self._is_member)):
+            return False
+        if (error := await try_write(client, own_key)) is None:
+            self._stalls = {}
+        else:
+            stall = describe_stall(self._name, error)
+            is_full = stall.key == ETCD_FULL
+            speaks = (leads or not await _has_leader(client, leader_key)) if is_full else self._is_member
+            if speaks:
+                self._stalls = notice_list.observe(self._stalls, [stall], now(), time.time())
+        if self.command:
+            texts = {notice.key: notice.text for notice in self.stalls}
+            self.outbox = outbox.post_own(self.outbox, texts, int(time.time()))
+        return error is None
+
+    async def flush(self, seconds: float) -> None:
+        """Save the outbox, and send what it has unless a failure is too recent. It goes on after so many seconds."""
+        await self._save()
+        if self.command and self.outbox.messages and (self._sending is None or self._sending.done()):
+            # news may mean that what kept the command from working is over
+            has_news = any(_identify(message) not in self._failed_keys for message in self.outbox.messages)
+            pause = RETRY_FIRST if has_news else min(RETRY_FIRST * 2 ** min(self.failures - 1, 10), RETRY_MOST)
+            if not self.failures or now() >= self._failed_at + pause:
+                self._sending = asyncio.create_task(self._send())
+        if self._sending:
+            await asyncio.wait([self._sending], timeout=seconds)
+
+    async def _send(self) -> None:
+        while self.outbox.messages:
+            text, messages = outbox.choose_call(self.outbox, time.time(), self.failures)
+            if not await asyncio.to_thread(run_command, self.command, text):
+                self.failures += 1
+                self._failed_at, self._failed_keys = now(), set(map(_identify, self.outbox.messages))
+                return
+            self.failures, self.outbox = 0, outbox.remove_sent(self.outbox, messages)
+            await self._save()
+            await self.on_sent()
+
+    async def _save(self) -> None:
+        if not self.outbox.messages:
+            self.failures = 0  # another leader has taken them
+        if self.outbox is not self._saved and (self._saving is None or self._saving.done()):
+            self._saving = asyncio.create_task(self._write())
+        if self._saving:
+            await asyncio.wait([self._saving], timeout=DISK_SECONDS)
+
+    async def _write(self) -> None:
+        """Write until the disk has the outbox. What fails is tried again by the next :meth:`flush`."""
+        while (current := self.outbox) is not self._saved:
+            if (record := codec.encode(current)) != codec.encode(self._saved):
+                try:
+                    await asyncio.to_thread(self._lasting.write, _RECORD, record)
+                except OSError as error:
+                    log.warning("cannot save the alarms, which are sent all the same: %s", error)
+                    return
+            self._saved = current
+
+
+def _identify(message: outbox.Message) -> str:
+    return f"{message.key} {message.is_over}"
+
+
+async def _has_leader(client: e.Etcd, key: str) -> bool:
+    """Return whether a machine is known to lead. A full etcd gives no lease, so none can begin to."""
+    try:
+        return await client.get(key) is not None
+    except e.EtcdError:
+        return False

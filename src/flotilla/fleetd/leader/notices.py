@@ -11,10 +11,12 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from typing import Any, NamedTuple
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any
 
+from ... import etcd as e
+from ...common import codec
 from ...common.reserved_ports import VRRP_GROUP
 from ...common.unit.faults import SYSTEMD
 from ...common.unit.file import runs_once
@@ -26,6 +28,7 @@ from ...messages.verdict import time_text
 from ...messages.volumes import BACKUP, VolumeIndex, advise_on_loss
 from ...store import model
 from ...store.model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
+from .outbox import Outbox
 from .records import ClusterRecords
 from .verifications import list_concerns
 
@@ -34,14 +37,12 @@ KINDS = ("access", "command", "etcd", "job", "machine", "release", "unit")
 SOON = 60.0
 LATER = 600.0
 """Seconds that a problem has to last. The longer one is for what a reboot explains."""
-OVER = 90.0
-"""Seconds after which a problem that is not seen any more is over: a fleetd that restarts has no warnings for a while,
-and a unit that ends again and again is up in between."""
+GONE = 20.0  # for a machine that has announced no shutdown: with its lease and an election, that is within a minute
+STALL = 25.0  # for an etcd that takes no writes: an election or a member's restart is over sooner
 BACKUP_GRACE = 1800.0  # seconds after its time, beside those that the last one took, at which a backup is overdue
 FAILURES_TOLD = 86400  # seconds after which a failed release is no news
-MOST = 100  # notices in the list: it is one value in etcd
-MOST_SHOWN = 5  # at a login
-MOST_TOLD = 16 * 1024  # characters for the command: the kernel takes 128 KiB in one word
+MOST_CHARACTERS = 2000  # of a text
+ETCD_FULL = "etcd full"  # the key of a notice
 
 _RELEASE = re.compile(r"release \S+ [0-9]+")  # the key of a failed release's notice
 
@@ -75,6 +76,11 @@ class Notice:
     def key(self) -> str:
         return f"{self.kind} {self.subject}"
 
+    @property
+    def is_sent(self) -> bool:
+        """Whether the command hears of it. It cannot tell of its own failure, and is told of releases as they fail."""
+        return self.kind != "command" and not _RELEASE.fullmatch(self.key)
+
 
 @dataclass(frozen=True)
 class Record:
@@ -83,14 +89,14 @@ class Record:
     notices: tuple[Notice, ...] = ()
     machines: Mapping[str, str] = field(default_factory=dict)
     """Names and addresses of all machines that are missed when they are gone, by id."""
-    told: Mapping[str, str] = field(default_factory=dict)
-    """What the command was told of and not yet that it is over: texts by key."""
+    outbox: Outbox = field(default_factory=Outbox)
+    """A copy of the leader's."""
     etcd: Mapping[str, bool] = field(default_factory=dict)
     """Every member of etcd, and whether it answers."""
-    failures: Mapping[str, str] = field(default_factory=dict)
-    """For each application, the token of the last failed release that the command was told of."""
     let_go: tuple[str, ...] = ()
     """Ids of the present machines that an operator has drained. ``reset.yml`` removes their drains as they leave."""
+    sender: str = ""
+    """The id of the leader that has written this; "" if it knew no outbox."""
 
 
 def encode(record: Record) -> str:
@@ -99,11 +105,13 @@ def encode(record: Record) -> str:
     return json.dumps(
         {
             "etcd": dict(record.etcd),
-            **({"failures": dict(record.failures)} if record.failures else {}),
             **({"let_go": record.let_go} if record.let_go else {}),
             "machines": dict(record.machines),
             "notices": notices,
-            "told": dict(record.told),
+            "sender": record.sender,
+            # at the top, where earlier versions look for "told" and "failures"
+            "told": {},
+            **codec.encode(record.outbox),
         },
         sort_keys=True,
         separators=(",", ":"),
@@ -118,7 +126,7 @@ def decode(text: bytes | str) -> Record:
             Notice(
                 one["kind"],
                 one["subject"],
-                _line(one["text"]),
+                make_line(one["text"]),
                 one["machine"],
                 _moment(one["since"]),
                 public=one.get("public") is True,
@@ -126,14 +134,14 @@ def decode(text: bytes | str) -> Record:
             for one in value["notices"]
         )
         answering = {url: answers is True for url, answers in value.get("etcd", {}).items()}
-        failures, let_go = _texts(value.get("failures", {})), tuple(map(_line, value.get("let_go", ())))
-        return Record(notices, _texts(value["machines"]), _texts(value["told"]), answering, failures, let_go)
+        let_go, sender = tuple(map(make_line, value.get("let_go", ()))), make_line(value.get("sender", ""))
+        return Record(notices, _texts(value["machines"]), codec.decode(Outbox, value), answering, let_go, sender)
     except (ValueError, KeyError, TypeError, AttributeError):
         return Record()
 
 
 def _texts(value: Mapping[str, str]) -> dict[str, str]:
-    return {key: _line(text) for key, text in value.items()}
+    return {key: make_line(text) for key, text in value.items()}
 
 
 def _moment(value: object) -> int:
@@ -142,9 +150,10 @@ def _moment(value: object) -> int:
     raise ValueError(f"{value!r} is not a valid time")
 
 
-def _line(text: str) -> str:
-    """One line without control characters: what a unit's error holds must not move the cursor of who logs in."""
-    return "".join(char if char.isprintable() else "?" for char in " ".join(text.split()))
+def make_line(text: str) -> str:
+    """Return one line without control characters: what a unit's error holds must not move the cursor of who logs in."""
+    line = "".join(char if char.isprintable() else "?" for char in " ".join(text.split()))
+    return line if len(line) <= MOST_CHARACTERS else f"{line[: MOST_CHARACTERS - 3]}..."
 
 
 # -- problems -------------------------------------------------------------------
@@ -196,7 +205,8 @@ def of_machines(machines: Mapping[str, str], records: ClusterRecords) -> Iterato
                 f"machine {_legend(machine_id, place)} is gone: switch it on, or if it does not come back, run "
                 f"'flotilla drain {machine_id}', and it is missed no more"
             )
-            yield Notice("machine", f"{machine_id} gone", text, lasts=LATER, public=True)
+            is_announced = machine_id in records.away or machine_id in records.draining
+            yield Notice("machine", f"{machine_id} gone", text, lasts=LATER if is_announced else GONE, public=True)
     for machine in (*records.presence.values(), *records.members.values()):
         legend = _legend(machine.id, _place(machine))
         for kind, text in machine.faults.items():
@@ -317,7 +327,7 @@ def _describe_failure(name: str, release: ReleaseStatus, is_latest: bool = True)
         f"release {release.number} of {name} {release.describe_problem()}; see 'flotilla -p"
         f" {name} history'{', and deploy again' if is_latest else '; a later release has followed'}"
     )
-    return Notice("release", f"{name} {release.number}", _line(text))
+    return Notice("release", f"{name} {release.number}", make_line(text))
 
 
 def of_releases(records: ClusterRecords) -> Iterator[Notice]:
@@ -332,7 +342,7 @@ def of_releases(records: ClusterRecords) -> Iterator[Notice]:
 def list_new_failures(
     records: ClusterRecords, told: Mapping[str, str], now: float
 ) -> tuple[list[Notice], dict[str, str]]:
-    """Return the failed releases that the command has yet to be told of, and ``Record.failures`` once it was.
+    """Return the failed releases that the command has yet to be told of, and ``Outbox.failures`` once it was.
 
     It is told of each, also of one that the person who deployed it has seen, or that the next has followed at once.
     """
@@ -467,78 +477,15 @@ def of_heartbeat(machine: Machine, problem: str) -> Iterator[Notice]:
         yield Notice("machine", "heartbeat", text, lasts=LATER)
 
 
-# -- from problems to notices ---------------------------------------------------
-
-
-class Seen(NamedTuple):
-    """A problem with the moments (seconds of a clock that never jumps) at which it was seen first and last."""
-
-    notice: Notice
-    first: float
-    last: float
-
-
-def remembered(notices: Iterable[Notice], moment: float) -> dict[str, Seen]:
-    """What a leader begins with that did not see the problems of these notices itself."""
-    return {notice.key: Seen(notice, moment, moment) for notice in notices}
-
-
-def observe(
-    seen: Mapping[str, Seen], problems: Iterable[Notice], moment: float, time: float, away: Iterable[str] = ()
-) -> dict[str, Seen]:
-    """What is known of problems after another look.
-
-    ``time`` is that of the calendar. Of machines that are ``away`` nobody knows whether their problems are over.
-    """
-    silent = set(away)
-    after = {
-        key: one._replace(last=moment) if one.notice.machine in silent else one
-        for key, one in seen.items()
-        if moment - one.last < OVER or one.notice.machine in silent
-    }
-    for problem in problems:
-        known = after.get(problem.key)
-        first, since = (known.first, known.notice.since) if known else (moment, int(time))
-        # Of what was told already nobody waits for more: it has no time to last.
-        lasts = min(problem.lasts, known.notice.lasts) if known else problem.lasts
-        notice = replace(problem, text=_line(problem.text), since=since, lasts=lasts)
-        after[problem.key] = Seen(notice, first, moment)
-    # those of jobs come from records, which do not come and go
-    return {key: one for key, one in after.items() if one.notice.kind != "job" or one.last == moment}
-
-
-def due(seen: Mapping[str, Seen], present: Iterable[str] = ()) -> tuple[Notice, ...]:
-    """What is to be told, the oldest first. Nobody is asked to do something about machines that are ``present``."""
-    back = {f"machine {machine} gone" for machine in present}
-    lasting = [one.notice for key, one in seen.items() if one.last - one.first >= one.notice.lasts and key not in back]
-    return tuple(sorted(lasting, key=lambda notice: (notice.since, notice.key))[:MOST])
-
-
-# -- how people are told --------------------------------------------------------
-
-
-def login_text(notices: Sequence[Notice]) -> str:
-    """What a machine shows at a login; "" when there is nothing to do."""
-    if not notices:
-        return ""
-    lines = ["This cluster needs attention (fleetctl notices):"]
-    lines += [f"* {notice.text}" for notice in notices[:MOST_SHOWN]]
-    if len(notices) > MOST_SHOWN:
-        lines.append(f"* and {len(notices) - MOST_SHOWN} more")
-    return "\n".join(lines) + "\n"
-
-
-def unsent(record: Record, failures: Sequence[Notice] = ()) -> tuple[str, dict[str, str]]:
-    """What the command has not been told yet, a line each, and what it was told of when it has run.
-
-    :param failures: those of :func:`list_new_failures`; the notices of releases are not told a second time
-    """
-    # The command's own failures cannot be told by it.
-    now = {one.key: one.text for one in record.notices if one.kind != "command" and not _RELEASE.fullmatch(one.key)}
-    lines = [f"new: {one.text}" for one in failures]
-    lines += [f"new: {text}" for key, text in now.items() if key not in record.told]
-    lines += [f"over: {text}" for key, text in record.told.items() if key not in now]
-    return "\n".join(lines)[:MOST_TOLD], {key: record.told.get(key, text) for key, text in now.items()}
+def describe_stall(host: str, error: e.EtcdError) -> Notice:
+    """Return what a host says when etcd has not taken its write."""
+    effect = "so nothing is restarted elsewhere or deployed"
+    if "database space exceeded" in str(error):
+        return Notice("etcd", "full", f"etcd is full, {effect}: {error}", lasts=STALL)
+    if isinstance(error, e.Unreachable):
+        hint = "bring the other machines back; 'systemctl status etcd' on each member tells more"
+        return Notice("etcd", "quorum", f"{host} reaches no quorum of etcd, {effect} ({error}): {hint}", lasts=STALL)
+    return Notice("etcd", "refusal", f"{host} cannot write to etcd: {error}", lasts=STALL)
 
 
 def show(notice: Notice) -> dict[str, Any]:

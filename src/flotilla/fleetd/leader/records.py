@@ -62,6 +62,8 @@ class ClusterRecords:
         """Members of etcd that are no machines, while they have warnings."""
         self.metadata: dict[tuple[str, str], str] = {}
         self.draining: dict[str, str] = {}
+        self.away: dict[str, str] = {}
+        """Machines that have announced a shutdown."""
         self.moves: dict[str, str] = {}
         self.protections: dict[str, Protection] = {}
         self.found: dict[tuple[str, str], Volume] = {}
@@ -89,6 +91,7 @@ class ClusterRecords:
             "member": self.members,
             "metadata": self.metadata,
             "drain": self.draining,
+            "away": self.away,
             "move": self.moves,
             "protection": self.protections,
             "found": self.found,

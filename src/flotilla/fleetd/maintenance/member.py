@@ -18,7 +18,7 @@ from ...runtime.state_files import StateFiles
 from ...store.keys import Keys
 from ...store.model import Machine, encode_machine
 from ..host.systemd import Systemd
-from ..leader.alarms import OutageAlarm
+from ..leader.alarms import Sender
 from .health import HealthCheck
 from .os_updates import OsUpdates
 from .reboot import Members, Rebooter
@@ -47,14 +47,14 @@ async def tell(client: e.Etcd, keys: Keys, member: Machine) -> None:
         await client.txn([], [e.op_put(keys.member(member.id), encode_machine(member), lease)])
 
 
-async def _watch_quorum(client: e.Etcd, keys: Keys, alarm: OutageAlarm) -> None:
-    """Tell the alarm for ever whether etcd answers a read, for which it needs a quorum."""
+async def _watch_etcd(
+    client: e.Etcd, keys: Keys, machine: str, sender: Sender, warn: Callable[[tuple[str, ...]], None]
+) -> None:
+    """Raise an alarm whenever etcd takes no writes, for ever."""
     while True:
-        try:
-            await client.get(keys.leader)
-            alarm.observe("")
-        except e.EtcdError as error:
-            alarm.observe(str(error))
+        await sender.watch_etcd(client, keys.member(machine), keys.leader)
+        await sender.flush(0)
+        warn(sender.warnings)
         await asyncio.sleep(QUORUM_SECONDS)
 
 
@@ -91,11 +91,9 @@ async def run(config: Config, member: Machine, members: Members, renew: Callable
 
     tasks = [asyncio.create_task(job) for job in (health.run(), rebooter.run(), keep_telling())]
     if config.notify_command:
-        tasks.append(
-            asyncio.create_task(
-                _watch_quorum(client, keys, OutageAlarm(config.notify_command, member.name, state_files))
-            )
-        )
+        sender = Sender(config.notify_command, member.name, state_files.open_lasting("alarms"), is_member=True)
+        watch = _watch_etcd(client, keys, member.id, sender, lambda texts: warnings.update(alarms=texts))
+        tasks.append(asyncio.create_task(watch))
     if updates:
         tasks.append(asyncio.create_task(updates.run(lambda texts: warnings.update(update=texts))))
     done, _pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

@@ -13,7 +13,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import os
 import platform
 import pwd
 from collections.abc import Callable
@@ -90,7 +89,7 @@ class OsUpdates:
 
     @classmethod
     def of_service(cls, of_boot: StateFiles) -> OsUpdates:
-        return cls(of_boot, StateFiles(Path(os.environ.get("STATE_DIRECTORY") or of_boot.directory / "lasting")))
+        return cls(of_boot, of_boot.open_lasting("updates"))
 
     @property
     def is_granted(self) -> bool:

@@ -71,6 +71,7 @@ def test_a_cluster_that_stays_forgets_the_machine():
         {"key": f"/mine/endpoints/{machine}"},
         {"key": f"/mine/requests/{machine}"},
         {"key": f"/mine/promisers/{machine}"},
+        {"key": f"/mine/away/{machine}"},
         {"key": f"/mine/metadata/{machine}/", "prefix": True},
     ]
     assert planned({"etcd": ["core-01"], "machines": ["core-01"]}).etcd_keys == []
