@@ -21,7 +21,7 @@ from ..runtime.docker_api import is_podman
 from ..spec import engines
 from ..spec.container import ContainerConfig, Mount, merge_configs
 from ..spec.replica import OneOff, ReplicaSpec
-from . import host, resolve, volume_parts
+from . import anonymous_volumes, host, resolve, volume_parts
 from .containers import FEW, Containers
 from .create_request import Json, build_endpoint, build_request, changes_health_check, inherit_health_check
 from .engine import Engine, RefusalError
@@ -168,10 +168,14 @@ class Factory:
         kept = next((one for one in own if wanted.is_met_by(one) and self.network.can_rejoin(one)), None)
         if kept is None or spec.is_job:
             image = await self._images.provide(spec)  # without it the old container is still of use
-            for one in own:
-                await self.remove(one)
-            return await self._create_replica(wanted, image, "")
+            if spec.is_job or not any(map(anonymous_volumes.has_content, own)):
+                for one in own:
+                    await self.remove(one)
+                return await self._create_replica(wanted, image, "")
+            kept = await self._create_replica(wanted, image, ".new")
         for one in (one for one in own if one is not kept):
+            if not (one.pid or kept.pid):
+                await asyncio.to_thread(anonymous_volumes.hand_on, one, kept)
             await self.remove_leftover(one)
         await self.rename(kept, kept.labels[NAME_LABEL])
         await self._provide_mounts(spec)

@@ -38,6 +38,7 @@ class Mounted(NamedTuple):
     source: str
     target: str
     volume: str = ""
+    is_anonymous: bool = False
 
 
 @dataclass(frozen=True)
@@ -102,8 +103,9 @@ def _parse_health_command(config: Mapping[str, Any]) -> tuple[str, ...]:
 
 
 def _parse_mount(mount: Mapping[str, Any]) -> Mounted:
-    is_named = mount.get("Driver") == "local" and not re.fullmatch("[0-9a-f]{64}", mount["Name"])
-    return Mounted(mount.get("Source", ""), mount["Destination"], mount["Name"] if is_named else "")
+    volume = mount["Name"] if mount.get("Driver") == "local" else ""
+    is_anonymous = bool(re.fullmatch("[0-9a-f]{64}", volume))
+    return Mounted(mount.get("Source", ""), mount["Destination"], "" if is_anonymous else volume, is_anonymous)
 
 
 def parse_inspection(known: Any) -> Inspection:

@@ -17,6 +17,7 @@ from functools import partial
 
 from ..spec.replica import BY_PORTS, STOP_FIRST, ReplicaSpec
 from ..store.files import is_versioned
+from . import anonymous_volumes
 from .calls import Call
 from .factory import Wanted, read_spec
 from .inspection import NAME_LABEL, Inspection
@@ -78,6 +79,8 @@ async def _begin(own: UnitContainers, wanted: Wanted, pending: PendingUpdate, or
             new = await own.factory.create_successor(wanted)
     except TimeoutError:
         raise NotUpError("was not created in time: if its image is large, raise start_timeout") from None
+    if old := own.find(own.record.container):
+        has_written |= bool(await asyncio.to_thread(anonymous_volumes.list_handovers, old, new))
     tcp, udp = [await list_ports(own.record.pid, protocol) for protocol in ("tcp", "udp")]
     listens = bool(tcp) or any(port < FIRST_EPHEMERAL_PORT for port in udp)
     pending = replace(
@@ -112,6 +115,8 @@ async def _bring_up(own: UnitContainers, spec: ReplicaSpec, pending: PendingUpda
         raise NotUpError("was removed")
     if pending.stops_first:
         pending = await _stop_others(own, pending, main)
+        if not new.pid and (old := own.find(own.record.container)):
+            await asyncio.to_thread(anonymous_volumes.hand_on, old, new)
     await own.deliver_files(spec, main, may_go_back=False)
     new = own.adopt(new.id) if new.pid else await own.start(new, main)
     readiness = Readiness(own.factory.engine, own.factory.containers, new)
@@ -129,6 +134,8 @@ async def discard(own: UnitContainers) -> None:
     if pending := own.record.update:
         await own.stop(pending.container)
         if new := own.find(pending.container):
+            if old := own.find(own.record.container):
+                await asyncio.to_thread(anonymous_volumes.hand_back, new, old)
             await own.factory.remove_leftover(new)
 
 

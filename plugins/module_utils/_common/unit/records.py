@@ -55,7 +55,9 @@ SYSTEM_FOLDERS = (
     r"(?!/usr/(local|src)/(?!(bin|etc|include|lib|lib64|sbin|share)(/|$)).|/var/lib/docker/volumes/.)"
     r"(/|/(bin|boot|dev|etc|lib|lib64|proc|run|sbin|sys|tmp|usr|var/run|var/log|var/lib/docker)(/.*)?)"
 )
-"""Pattern of paths that are a machine's own; elsewhere a service keeps data."""
+"""Pattern of paths where a machine has files of its own; elsewhere a service keeps data."""
+EMPTIED_AT_BOOT = r"/(tmp|run|var/run|var/lock|dev/shm)(/.*)?"
+"""Pattern of paths whose content no program expects to last."""
 
 
 class Unit(NamedTuple):
