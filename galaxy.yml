@@ -52,8 +52,6 @@ build_ignore:
   - changelogs/.plugin-cache.yaml
   - changelogs/fragments
   - findings
-  - src/build
-  - "src/*.egg-info"
   - inventories
   - molecule
   - pyproject.toml

@@ -4,7 +4,6 @@
 """``pipx install ./src`` on somebody's computer: fleetctl, with nothing but Python."""
 
 import re
-import shutil
 import subprocess
 import sys
 import tomllib
@@ -27,8 +26,9 @@ def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Those of a virtual environment that has the package alone."""
     folder = tmp_path_factory.mktemp("package")
     uv = Path(sys.executable).parent / "uv"
-    shutil.copytree(FLEET, folder / "fleet", ignore=shutil.ignore_patterns("__pycache__"))  # a build leaves files
-    subprocess.run([uv, "build", "--quiet", "--wheel", "--out-dir", folder, folder / "fleet"], check=True, timeout=120)
+    before = set(FLEET.iterdir())
+    subprocess.run([uv, "build", "--quiet", "--wheel", "--out-dir", folder, FLEET], check=True, timeout=120)
+    assert set(FLEET.iterdir()) == before, "new files make 'ansible-galaxy collection verify' fail"
     [wheel] = folder.glob("*.whl")
     venv.create(folder / "env", symlinks=True)
     install = [uv, "pip", "install", "--quiet", "--no-deps", "--python", folder / "env" / "bin" / "python", wheel]
@@ -42,6 +42,7 @@ def test_fleetctl_needs_nothing_but_python(ctl: Ctl, programs: Path) -> None:
     done = subprocess.run(words, capture_output=True, text=True, check=True, timeout=60)
     assert (done.stdout, done.stderr) == (ctl.ok("list-machines"), "")
     assert not (programs / "fleetd").exists()
+    assert list(programs.parent.glob("lib/*/site-packages/flotilla/cli/flotilla/page/index.html"))
 
 
 def test_machines_get_what_the_daemon_needs() -> None:
