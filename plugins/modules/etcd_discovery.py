@@ -18,7 +18,8 @@ extends_documentation_fragment:
   - flotilla.cluster._attributes
 attributes:
   check_mode:
-    details: In check mode no token is made, so neither RV(token_url) nor RV(token) is returned.
+    details: In check mode no token is made. RV(token_url) or RV(token) has one of zeros, which later tasks in check
+      mode take for an open token.
   diff_mode:
     support: none
     details: A token is a secret, and nothing else changes.
@@ -101,7 +102,7 @@ EXAMPLES = r"""
     token: "{{ discovery.token_url }}"
     size: 3
   register: registered
-  until: registered.status == 'full'
+  until: registered.status == 'full' or ansible_check_mode
   retries: 10
   delay: 3
 

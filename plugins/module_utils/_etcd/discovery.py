@@ -27,6 +27,9 @@ SIZES = (1, 3, 5, 7, 9)
 
 _TOKEN = re.compile(r"[0-9a-f]{32}")
 _SHOWN = "/<token>"
+#: What check mode returns in place of a new token, so that later tasks of the play can run.
+_STAND_IN = "0" * 32
+_ABSENT = {"members": [], "status": "absent", "summary": "the token is not there"}
 _KEY_NOT_FOUND = 100
 _MAX_BODY = 1_000_000
 _REGISTRY = "/_etcd/registry"
@@ -350,16 +353,18 @@ def run(params: t.Mapping[str, t.Any], *, check: bool) -> dict[str, t.Any]:
     if params["token"] is None and size is None:
         raise OptionError("size is missing; give the number of members that the new token is for")
     url, digits, where = _place(params)
+    key = "token" if params["protocol"] == "v3" else "token_url"
+    if check and digits in ("", _STAND_IN):
+        return _predict(params, key)
     with closing(_service(params, url)) as client:
         if not digits:
-            made = {} if check else {"token" if params["protocol"] == "v3" else "token_url": client.create(size)}
-            return {"changed": True, **_described(Token(size, ())), **made}
+            return {"changed": True, **_described(Token(size, ())), key: client.create(size)}
         token = client.read(digits)
         there = token.status != "unknown"
         if params["state"] == "absent":
             if there and not check:
                 client.delete(digits)
-            return {"changed": there, "members": [], "status": "absent", "summary": "the token is not there"}
+            return {"changed": there, **_ABSENT}
     if not there:
         raise ClusterError(f"{where}: {token.summary}")
     if size is not None and token.size is not None and token.size != size:
@@ -367,6 +372,15 @@ def run(params: t.Mapping[str, t.Any], *, check: bool) -> dict[str, t.Any]:
             f"{where}: the token is for {token.size} members, not for {size}; create one for {size}, or correct size"
         )
     return {"changed": False, **_described(token)}
+
+
+def _predict(params: t.Mapping[str, t.Any], key: str) -> dict[str, t.Any]:
+    """Return the result of check mode for a token that is to be made, or that an earlier task would have made."""
+    described = _described(Token(params["size"] or SIZES[0], ()))
+    if not params["token"]:
+        stand_in = _STAND_IN if key == "token" else f"{base_url('url', params['url'])}/{_STAND_IN}"
+        return {"changed": True, **described, key: stand_in}
+    return {"changed": True, **_ABSENT} if params["state"] == "absent" else {"changed": False, **described}
 
 
 def _described(token: Token) -> dict[str, t.Any]:

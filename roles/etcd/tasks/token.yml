@@ -19,10 +19,9 @@
   when:
     - __etcd_token_fetched.token_url is not defined
     - __etcd_token_fetched.token is not defined
-    - not ansible_check_mode or __etcd_token_fetched is not changed
   run_once: true
 
 - name: token | Store the fetched token
   ansible.builtin.include_tasks: token_keep.yml
   vars:
-    __etcd_token_new: "{{ __etcd_token_fetched.token_url | default(__etcd_token_fetched.token) | default('token') }}"
+    __etcd_token_new: "{{ __etcd_token_fetched.token_url | default(__etcd_token_fetched.token) }}"

@@ -55,7 +55,10 @@ def test_a_new_token_is_made_and_checked(run_module, serve):
 def test_check_mode_makes_no_token(run_module):
     result = run_module("etcd_discovery", url="http://127.0.0.1:1", size=5, _ansible_check_mode=True)
     assert result["changed"] is True
-    assert "token_url" not in result
+    assert result["token_url"] == f"http://127.0.0.1:1/{'0' * 32}"
+    later = {"token": result["token_url"], "_ansible_check_mode": True}
+    assert run_module("etcd_discovery", size=5, **later)["status"] == "open"
+    assert run_module("etcd_discovery", state="absent", **later)["changed"] is True
 
 
 def test_a_service_that_makes_a_token_of_another_size_is_refused(run_module, serve):
