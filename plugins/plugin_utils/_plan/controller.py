@@ -29,10 +29,14 @@ from .._vault import list_passwords
 from .hosts import Hide, Values, Write
 from .secrets import LENGTH, directory
 
-#: Programs that run on hosts: folders with their files, which are all but compiled ones, by where these go.
+#: Programs that run on hosts: folders with their files, by where these go. Files are named by their kinds, as Python
+#: and editors put others beside them, such as x.pyc.1234 while it is being written.
 PROGRAMS: dict[str, dict[str, tuple[str, ...]]] = {
     "collection": {
-        "": ("..", "meta/*.yml", "playbooks/**/*.yml", "plugins/**/*.py", "roles/**/*.*[!c]"),
+        "": (
+            *("..", "meta/*.yml", "playbooks/**/*.yml", "plugins/**/*.py"),
+            *(f"roles/**/*.{kind}" for kind in ("yml", "j2", "md", "sh", "py", "txt", "ipxe", "service")),
+        ),
         "src/flotilla/": (
             "../src/flotilla",
             "__init__.py",
@@ -40,7 +44,7 @@ PROGRAMS: dict[str, dict[str, tuple[str, ...]]] = {
         ),
     },
     "fleet": {
-        "": ("../src", "flotilla/**/*.*[!c]"),
+        "": ("../src", "flotilla/**/*.py", *(f"flotilla/cli/flotilla/page/*.{kind}" for kind in ("html", "css", "js"))),
         # a link, which ansible-galaxy drops when it installs from a relative path
         "flotilla/common/": ("../plugins/module_utils/_common", "**/*.py"),
     },

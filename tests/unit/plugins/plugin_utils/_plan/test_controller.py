@@ -4,8 +4,11 @@
 
 from __future__ import annotations
 
+import base64
+import json
 import re
 import shutil
+import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -68,6 +71,19 @@ def test_files_of_the_user_are_beside_the_playbook(tmp_path):
     (tmp_path / "daemon.json").write_text("{}")
     disk = Disk(str(tmp_path), keep=False)
     assert (disk.text("daemon.json"), disk.text("other.json")) == ("{}", "")
+
+
+@pytest.mark.parametrize(("program", "folder"), [("fleet", "src/flotilla"), ("collection", "roles")])
+def test_a_program_has_all_sources_and_nothing_that_python_writes_beside_them(tmp_path, monkeypatch, program, folder):
+    ignored = shutil.ignore_patterns("__pycache__", ".*")
+    shutil.copytree(Path(FOLDER).resolve().parent / folder, tmp_path / folder, ignore=ignored)
+    sources = {path for path in (tmp_path / folder).rglob("*") if path.is_file()}
+    (tmp_path / "roles").mkdir(exist_ok=True)
+    (tmp_path / folder / "__pycache__").mkdir()
+    (tmp_path / folder / "__pycache__/x.cpython-315.pyc.139872").write_bytes(b"\xf3\r\r\n")
+    monkeypatch.setattr(controller, "FOLDER", str(tmp_path / "roles"))
+    packed = json.loads(zlib.decompress(base64.b64decode(Disk("/", False).program(program))))
+    assert {(tmp_path / folder).parent / name for name in packed} == sources
 
 
 def test_fleet_is_whole_where_ansible_galaxy_has_dropped_a_link(tmp_path, monkeypatch):
