@@ -69,7 +69,9 @@ class ActionModule(ActionBase):
             if "host" not in result:
                 return {**result, "msg": f"{result.get('msg')} {NO_PYTHON}"} if result.get("rc") == 127 else result
             become = action._connection.become
-            if become is None or become.get_option("become_pass"):
+            has_password = bool(become and become.get_option("become_pass"))
+            result["host"]["sudo_password"] = has_password and result["host"]["login"] != "root"
+            if become is None or has_password:
                 result["host"]["login"] = ""
         else:
             try:

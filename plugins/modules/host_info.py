@@ -299,6 +299,10 @@ host:
     login:
       description: Who logged in and became root by C(sudo); with O(settings) only if that takes no password.
       type: str
+    sudo_password:
+      description: Whether the user who logged in became root with a password.
+      returned: with O(settings)
+      type: bool
     init:
       description: V(systemd) when the host was booted with it, else the name of process 1.
       type: str

@@ -11,6 +11,7 @@ left out, and calls nothing healthy that no task has waited for.
 from __future__ import annotations
 
 import dataclasses
+import re
 import shlex
 import textwrap
 import typing as t
@@ -24,12 +25,15 @@ from .steps import Step
 WIDTH = 110
 MOST_NAMES = 6
 _ACCESS_FLAGS = (
-    *("-J", "--ask-vault-pass", "--ask-vault-password"),
-    *("-k", "--ask-pass", "-b", "--become", "-K", "--ask-become-pass"),
+    *("--ask-vault-pass", "--ask-vault-password"),
+    *("--ask-pass", "--become", "--ask-become-pass"),
 )
+_SHORT_ACCESS_FLAGS = re.compile("-v*[JkbK][JkbKv]*")  # also joined, as in -bK
 _ACCESS_WITH_VALUE = (
     *("--vault-id", "--vault-pass-file", "--vault-password-file"),
     *("-u", "--user", "--private-key", "--key-file"),
+    *("--become-method", "--become-password-file", "--become-pass-file"),
+    *("--connection-password-file", "--conn-pass-file"),
 )
 #: Steps that change every host that takes them, and what they change.
 CHANGES = {
@@ -198,7 +202,7 @@ def access_options(arguments: t.Sequence[str]) -> list[str]:
     for word in words:
         if word in _ACCESS_WITH_VALUE:
             kept += [word, next(words, "")]
-        elif word in _ACCESS_FLAGS or word.partition("=")[0] in _ACCESS_WITH_VALUE:
+        elif word.partition("=")[0] in (*_ACCESS_FLAGS, *_ACCESS_WITH_VALUE) or _SHORT_ACCESS_FLAGS.fullmatch(word):
             kept.append(word)
     return kept
 
@@ -216,7 +220,9 @@ def _next(run: Run, host: Host, cluster: Cluster, given: t.Sequence[str], change
     if not cluster.group(host.values["fleet_group"]):
         return [status]
     deploy = f"{command} flotilla.cluster.compose -e compose=compose.yaml"
-    if run.client_settings:
+    machines = [cluster.hosts[name] for name, outline in run.outlines.items() if outline.machine]
+    # a login whose sudo takes a password is not put into group fleet, so flotilla could not open the socket
+    if run.client_settings and not any(machine.facts.get("sudo_password") for machine in machines):
         deploy = f"export FLEETCTL_CLUSTER={shlex.quote(run.client_settings)}; flotilla up -f compose.yaml"
     return [f"Deploy a compose file: {deploy}", status]
 

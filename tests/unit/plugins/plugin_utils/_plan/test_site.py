@@ -29,9 +29,11 @@ def ended(
     members: t.Sequence[str] = (*NAMES,),
     arguments: str = "",
     has_settings: bool = True,
+    sudo_password: bool = False,
 ) -> site.SitePlan:
     """End a run in which each playing host took the steps "due", and reported these differences from UNCHANGED."""
-    hosts = {name: Host(name, VALUES, {"packages": {"etcd-server": "3.4.23-4+b4"}}) for name in NAMES}
+    facts = {"packages": {"etcd-server": "3.4.23-4+b4"}, "sudo_password": sudo_password}
+    hosts = {name: Host(name, VALUES, facts) for name in NAMES}
     cluster = Cluster(hosts, {"etcd": members, "machines": NAMES}, playing, check_mode=check_mode)
     services = {name: {**UNCHANGED, **result} for name, result in (units or {}).items()}
     registered = {
@@ -73,6 +75,12 @@ def test_a_run_without_changes_ignores_what_an_earlier_play_has_signed():
 
 def test_without_settings_for_flotilla_the_playbook_is_suggested():
     assert "flotilla.cluster.compose" in ended(has_settings=False).summary[-2]
+
+
+def test_where_sudo_takes_a_password_the_playbook_is_suggested_with_it():
+    for given in ("-bK", "-K", "--become-password-file sudo.txt"):
+        deploy = ended(arguments=f"{given} -v site.yml", sudo_password=True).summary[-2]
+        assert deploy.endswith(f".yml' {given} flotilla.cluster.compose -e compose=compose.yaml")
 
 
 def test_suggested_commands_log_in_and_open_the_vault_as_this_run_did():
