@@ -4,3 +4,4 @@ bugfixes:
   - alarms - a message waits in an outbox on the machine's disk until ``fleet_notify_command`` has taken it. None is lost to a full etcd, a
     lost quorum, a change of leader, a long text or a list of more than 100 notices.
   - alarms - a full etcd is an alarm. The heartbeat pauses while etcd takes no writes, or a message has waited for ten minutes.
+  - alarms - ``site.yml``, ``flotilla status`` and an ``up`` that adds a backup or a standby say when nobody would be told of a failure.

@@ -16,10 +16,11 @@ from flotilla.common import codec
 from flotilla.common.unit.option import UnitOption
 from flotilla.etcd import op_put
 from flotilla.fleetd.api import viewer
+from flotilla.fleetd.api.applications import Applications
 from flotilla.fleetd.api.attention import list_problems
 from flotilla.fleetd.leader.notices import Notice, Record, decode, encode, missed
 from flotilla.fleetd.leader.records import ClusterRecords
-from flotilla.messages.overview import Overview, Problem
+from flotilla.messages.overview import NO_ALARMS, Overview, Problem
 from flotilla.store.keys import Keys
 from flotilla.store.model import LAUNCHED, Machine, Target, Unit, UnitState
 
@@ -143,3 +144,23 @@ def test_a_first_deployment_with_a_standby_and_a_backup_needs_no_attention(shop:
     wait("the first backup", SECONDS, lambda: shop.ok("status") and shop.cluster.backups, pause=0.3)
     shop.await_operation()
     assert "Nothing needs attention." in shop.ok("status")
+
+
+def test_status_and_a_new_backup_say_that_nobody_would_be_told(request: pytest.FixtureRequest, monkeypatch) -> None:
+    create = Applications.__init__
+    monkeypatch.setattr(Applications, "__init__", lambda *arguments: create(*arguments[:4], lacks_alarms=True))
+    shop = request.getfixturevalue("shop")
+    shop.cluster.volumes["a"] = {"shop_data"}
+
+    def is_said(*words: str) -> bool:
+        status, *texts = shop(*words)
+        assert status == 0, texts
+        return NO_ALARMS in "".join(texts)
+
+    plain = "name: shop\nservices: {db: {image: db, volumes: ['data:/data']}}\nvolumes: {data: }\n"
+    (shop.folder / "compose.yaml").write_text(plain)
+    assert (is_said("up"), is_said("status")) == (False, True)
+    (shop.folder / "compose.yaml").write_text(plain + "x-flotilla: {db: {standby: 1m}}")
+    assert is_said("up", "--dry-run")
+    (shop.folder / "compose.yaml").write_text(plain + "x-flotilla: {backup: {target: 'sftp:b:/b', password: x}}")
+    assert (is_said("up"), is_said("up", "--dry-run")) == (True, False)

@@ -510,20 +510,25 @@ class Daemon:
             os.chown(path, -1, grp.getgrnam("fleet").gr_gid)
         return item
 
-    async def _shut_down(self) -> None:
-        """``systemctl stop`` drains the machine, as upstream did; a restart leaves everything running."""
+    async def _fence_later(self) -> None:
+        """Have systemd fence when the lease ends, if units run on promises."""
         if self.agent.fence.held.promisers:
             # There is no watchdog from here until the next fleetd is ready, and perhaps no etcd for a longer lease.
             seconds, command = trusted_until(self.state_files) - now(), fence_command.make_command(str(self.path))
             with contextlib.suppress(OSError, subprocess.TimeoutExpired):  # systemd would start no fleetd either
                 await asyncio.to_thread(fence_command.fence_later, seconds, command)
+
+    async def _shut_down(self) -> None:
+        """``systemctl stop`` drains the machine, as upstream did; a restart leaves everything running."""
+        await self._fence_later()
         drain = await self._is_final_stop()
         if drain:
             await self.notifier.announce_shutdown()
         await self.shutdown_drain.run()
         if drain and self._gives_last_copy():
             await self.registry.volumes.hand_over(self.machine.id)
-        await self.notifier.hand_over()
+        if await self.notifier.hand_over() and not drain:
+            await self._fence_later()  # the lease may have been renewed beyond the first one's moment
         with contextlib.suppress(e.EtcdError):  # the lease ends by itself
             await self.leader.resign()
         if not drain:

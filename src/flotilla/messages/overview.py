@@ -139,13 +139,17 @@ class Problem:
 class Overview:
     """All applications with the cluster's ``problems``, or the one that was asked for.
 
-    ``etcd`` says of each member whether it answers.
+    ``etcd`` says of each member whether it answers. ``lacks_alarms``: there is neither a command nor a heartbeat.
     """
 
     applications: tuple[ApplicationView, ...] = ()
     machines: tuple[MachineView, ...] = ()
     etcd: Mapping[str, bool] = field(default_factory=dict)
     problems: tuple[Problem, ...] = ()
+    lacks_alarms: bool = False
+
+
+NO_ALARMS = "Nobody would be told of a failure: set fleet_notify_command or fleet_heartbeat_url, and run site.yml"
 
 
 class Usage(NamedTuple):

@@ -8,6 +8,7 @@ from __future__ import annotations
 from ...client.session import out
 from ...common.unit.api import error_message
 from ...messages.errors import CtlError, UsageError
+from ...messages.overview import NO_ALARMS
 from ..fleetctl import machines
 from ..fleetctl.commands import COMMANDS
 from .context import Context
@@ -34,7 +35,7 @@ def notify_command(context: Context) -> int:
     if status >= 300:
         raise CtlError(error_message(results) or f"fleetd answered {status} without a reason")
     if not results:
-        raise CtlError(f"Nobody would be told: set {' or '.join(_VARIABLES.values())}, and run site.yml")
+        raise CtlError(NO_ALARMS)
     done = {"command": "has taken a test message", "heartbeat": "has answered"}
     for kind, variable in _VARIABLES.items():
         out(f"{variable}: {results[kind] or done[kind] if kind in results else 'not set'}")

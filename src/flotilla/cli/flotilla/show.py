@@ -16,7 +16,7 @@ from ...client.session import err, out
 from ...common import codec
 from ...common.unit.api import error_message
 from ...messages.errors import CtlError
-from ...messages.overview import FAILED, ApplicationView, Figures, Overview, Problem, ReplicaView, Usage
+from ...messages.overview import FAILED, NO_ALARMS, ApplicationView, Figures, Overview, Problem, ReplicaView, Usage
 from ...messages.service_names import explain_unknown, short_name
 from ..fleetctl.table import render, to_json
 from .context import Context
@@ -174,6 +174,8 @@ def status_command(context: Context) -> int:
             )
         )
     out("\n- ".join(["Needs attention:", *attention]) if attention else "Nothing needs attention.")
+    if overview.lacks_alarms:
+        err(NO_ALARMS)
     return int(bool(attention))
 
 

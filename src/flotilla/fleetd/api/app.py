@@ -260,7 +260,7 @@ def make_app(
         Handlers(registry, token_limit, notices),
         streams,
         Files(files),
-        Applications(registry, files, guard),
+        Applications(registry, files, guard, here is not None and here.lacks_alarms),
         Volumes(registry, files),
         here or ThisMachine(),
         AccessHandlers(guard, registry, authority),

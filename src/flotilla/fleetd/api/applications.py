@@ -32,6 +32,7 @@ from ...messages.machine_calls import (
     decode_request,
 )
 from ...messages.machine_requests import Call, MachineReport, MachineReports, MachineRequest
+from ...messages.overview import NO_ALARMS
 from ...messages.releases import (
     ACTIVE,
     DEPLOYED,
@@ -118,6 +119,12 @@ def _describe_request(wanted: ReleaseRequest) -> tuple[str, str]:
     return "rollback" if wanted.roll_back else "secret", ""
 
 
+def _list_protected(deployment: Deployment) -> set[str]:
+    """Return the names of the services with a standby, and "" if there is a backup."""
+    standbys = {service.name for service in deployment.services if service.standby}
+    return standbys | {""} if deployment.backup else standbys
+
+
 def _changes(call: Call[Any]) -> bool:
     """Return whether a call changes containers or data."""
     if call.__module__ == volume_calls.__name__:
@@ -142,8 +149,8 @@ async def require_volume_owner(registry: Registry, machine: str, name: str) -> s
 class Applications:
     """The handlers of ``/applications``, ``/images`` and ``/machine-requests``."""
 
-    def __init__(self, registry: Registry, files: FileStore | None, guard: Guard) -> None:
-        self._registry, self.guard = registry, guard
+    def __init__(self, registry: Registry, files: FileStore | None, guard: Guard, lacks_alarms: bool = False) -> None:
+        self._registry, self.guard, self.lacks_alarms = registry, guard, lacks_alarms
         self._files = files
         self._large_request = asyncio.Lock()
 
@@ -242,11 +249,21 @@ class Applications:
             with translate_errors():
                 yield replace(wanted, author=get_client().sign(wanted.author))
 
+    async def _adds_protection(self, wanted: Deployment) -> bool:
+        """Return whether a deployment has a backup or a standby that the current release lacks."""
+        current = (await self.store.application(wanted.name)).current
+        release = current and await self.store.release(wanted.name, current.number)
+        before = Deployment.from_json(release.description) if release else None
+        return bool(_list_protected(wanted) - _list_protected(before or Deployment(wanted.name)))
+
     async def post_plan(self, request: web.Request) -> web.Response:
         name = read_name(request)
         CONNECTION.get().entry.is_change = False
         async with self._receive(request) as wanted:
             plan = await self._admission.plan(name, wanted, await self._read_rights())
+            deploy = None if plan.errors or not self.lacks_alarms else wanted.deploy
+            if deploy and not deploy.clone and await self._adds_protection(deploy.deployment):
+                plan = replace(plan, warnings=(*plan.warnings, NO_ALARMS))
         if plan.reports and wanted.deploy and not (client := get_client()).sees_all:
             volumes = {one.source for service in wanted.deploy.deployment.services for one in service.config.volumes}
             scope, known = MachineScope(client, ClusterState(Application(name))), {*volumes, *plan.release.volumes}

@@ -72,9 +72,8 @@ class Overviews:
         ]
         problems = list_problems(records, applications, self._notices(), time.time()) if wanted is None else ()
         listed = tuple(overview.list_machines(records))
-        return record_answer(
-            Overview(tuple(applications), listed, records.etcd_members, tuple(filter(_may_see, problems)))
-        )
+        shown, lacks_alarms = tuple(filter(_may_see, problems)), self._applications.lacks_alarms
+        return record_answer(Overview(tuple(applications), listed, records.etcd_members, shown, lacks_alarms))
 
     async def get_figures(self, request: web.Request) -> web.Response:
         """Answer with the figures of each service that has containers; with ``day`` also with those of the last day."""

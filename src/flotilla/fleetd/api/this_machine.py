@@ -41,6 +41,11 @@ class ThisMachine:
     def __init__(self, job_runs: JobRuns | None = None, notifier: Notifier | None = None) -> None:
         self._job_runs, self._notifier = job_runs, notifier
 
+    @property
+    def lacks_alarms(self) -> bool:
+        """Whether nobody outside the cluster would hear of a failure. All machines have the same settings."""
+        return self._notifier is not None and not self._notifier.has_alarms
+
     async def post_job_run(self, request: web.Request) -> web.Response:
         """Record that ``unit`` begins the run that systemd calls ``invocation``."""
         unit, invocation = request.query.get("unit", ""), request.query.get("invocation", "")

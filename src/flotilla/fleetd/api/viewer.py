@@ -159,6 +159,7 @@ RESOURCES: dict[str, Filter | None] = {
         machines=_record("id name address state replicas"),
         etcd=_each(_show),
         problems=_keep_of_problems,
+        lacks_alarms=_show,
     ),
     "records": _keep_of_records,
     "releases": _HISTORY,

@@ -148,11 +148,12 @@ class Notifier:
         except e.EtcdError as exc:
             log.warning("cannot announce the shutdown, so this machine will be reported as gone: %s", exc)
 
-    async def hand_over(self) -> None:
-        """Finish sending before this machine resigns, so that the next leader repeats nothing."""
-        self._is_ending = True
+    async def hand_over(self) -> bool:
+        """Finish sending, so that the next leader repeats nothing. Returns whether there was anything to send."""
+        self._is_ending, has_messages = True, bool(self._sender.outbox.messages)
         await self._sender.flush(HAND_OVER_SECONDS)
         await self._write()
+        return has_messages
 
     async def look(self) -> None:
         """See what there is to tell of this machine, and of the cluster if this one leads, and send it."""
