@@ -15,14 +15,15 @@ import sys
 import tempfile
 from pathlib import Path
 
-from localhosts import cluster, disk, packages
+import boot_disk
+from localhosts import cluster, packages
 from localhosts.system import Progress, install, run, status_of
 
 
 def build(folder: Path, progress: Progress) -> None:
     """Make the files, unless they are of these very layers already. Raises HostsError."""
     layers = cluster.ensure_image("netboot", None, False, progress)
-    recipe = disk.recipe_of(Path(__file__))
+    recipe = boot_disk.recipe_of(Path(__file__))
     stamp, wanted = folder / "made-of", " ".join((*layers, recipe))
     if stamp.exists() and stamp.read_text() == wanted:
         progress.say(f"{folder} is there already")
@@ -35,9 +36,9 @@ def build(folder: Path, progress: Progress) -> None:
         progress.step(f"making {folder}/disk.img.gz"),
     ):
         work = Path(name)
-        with disk.mounted(layers, work) as root:
-            disk.write(work / "disk.img", root)
-            for source, target in zip(disk.kernel_of(root), ("vmlinuz", "initrd.img"), strict=True):
+        with boot_disk.mounted(layers, work) as root:
+            boot_disk.write(work / "disk.img", root)
+            for source, target in zip(boot_disk.kernel_of(root), ("vmlinuz", "initrd.img"), strict=True):
                 (folder / target).write_bytes(source.read_bytes())
         run("gzip", "-1", str(work / "disk.img"), timeout=600)
         (work / "disk.img.gz").replace(folder / "disk.img.gz")

@@ -12,7 +12,8 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
-from localhosts import cluster, disk, packages
+import boot_disk
+from localhosts import cluster, packages
 from localhosts.system import Progress, install, run, status_of
 
 #: What the disk of a libvirt machine is enlarged to at its first boot.
@@ -41,7 +42,7 @@ def build(target: Path, provider: str, progress: Progress) -> None:
     """Make the box, unless it is of these very layers already. Raises HostsError."""
     kind, pack = PROVIDERS[provider]
     layers = cluster.ensure_image(kind, None, False, progress)
-    wanted = " ".join((*layers, disk.recipe_of(Path(__file__))))
+    wanted = " ".join((*layers, boot_disk.recipe_of(Path(__file__))))
     stamp = target.with_suffix(".layers")
     if target.exists() and stamp.exists() and stamp.read_text() == wanted:
         progress.say(f"{target} is there already")
@@ -60,7 +61,7 @@ def _lxc(folder: Path, layers: Sequence[str]) -> list[str]:
     metadata = {"provider": "lxc", "version": "1.0.0", "template-opts": {"--strip-components": "1"}}
     (folder / "metadata.json").write_text(json.dumps(metadata))
     (folder / "lxc-config").write_text(LXC_CONFIG)
-    with disk.mounted(layers, folder) as root:
+    with boot_disk.mounted(layers, folder) as root:
         pack = ["tar", "--numeric-owner", "--xattrs", "-I", "gzip -1", "-cf", str(folder / "rootfs.tar.gz")]
         run(*pack, "-C", str(folder), "--transform", "s,^root,rootfs,S", root.name, timeout=900)
     return ["metadata.json", "lxc-config", "rootfs.tar.gz"]
@@ -72,9 +73,9 @@ def _libvirt(folder: Path, layers: Sequence[str]) -> list[str]:
     (folder / "metadata.json").write_text(json.dumps(metadata))
     (folder / "Vagrantfile").write_text(LIBVIRT_VAGRANTFILE)
     raw, box = folder / "disk.img", folder / "box.img"
-    with disk.mounted(layers, folder) as root:
+    with boot_disk.mounted(layers, folder) as root:
         # Cards are named in their order: Vagrant configures eth1.
-        disk.write(raw, root, "net.ifnames=0 biosdevname=0")
+        boot_disk.write(raw, root, "net.ifnames=0 biosdevname=0")
     run("qemu-img", "convert", "-O", "qcow2", "-c", str(raw), str(box), timeout=900)
     run("qemu-img", "resize", "-q", str(box), f"{DISK_GIB}G")
     raw.unlink()

@@ -13,10 +13,11 @@ import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 
+import boot_disk
 import pytest
 import yaml
 from localhosts import cluster as clusters
-from localhosts import disk, image
+from localhosts import image
 from localhosts.system import Progress
 from support import debian, docker_compose, go_programs
 from support.commands import ROOT, done
@@ -142,7 +143,7 @@ def layers() -> tuple[str, ...]:
 def import_image(lab: Lab, engine: str, folder: Path) -> None:
     """Make IMAGE of the local hosts' files, with the flaws of public images: a machine ID, and no D-Bus."""
     (folder / "image").mkdir()
-    with disk.mounted(layers(), folder / "image") as root:
+    with boot_disk.mounted(layers(), folder / "image") as root:
         (root / "etc/machine-id").write_text("0123456789abcdef0123456789abcdef\n")
         done("chroot", str(root), "dpkg", "--purge", "dbus", "dbus-daemon", timeout=300)
         # They would change the kernel of the machine that runs the tests.

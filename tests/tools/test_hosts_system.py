@@ -10,8 +10,9 @@ import subprocess
 import sys
 from pathlib import Path
 
+import hosts_command
 import pytest
-from localhosts import cli, guest, image, network, packages, system
+from localhosts import guest, image, network, packages, system
 from localhosts.aptsources import Source
 from localhosts.plan import Cluster, HostsError
 
@@ -183,7 +184,7 @@ def test_wrong_calls_give_one_sentence(
 ) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     monkeypatch.setattr(guest, "DISKS", tmp_path)
-    assert cli.main(arguments) == 1
+    assert hosts_command.main(arguments) == 1
     printed = capsys.readouterr().err
     assert said in printed
     assert len(printed.splitlines()) == 1
@@ -191,5 +192,5 @@ def test_wrong_calls_give_one_sentence(
 
 def test_not_root(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
-    assert cli.main(["status", "--cluster", "x"]) == 1
+    assert hosts_command.main(["status", "--cluster", "x"]) == 1
     assert "run this as root" in capsys.readouterr().err

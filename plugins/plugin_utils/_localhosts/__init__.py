@@ -4,8 +4,8 @@
 """Local machines for ``make up``, Molecule, fault tests and benchmarks: systemd-nspawn with systemd as PID 1.
 
 ``plan``, ``render`` and ``aptsources`` are pure, and ``packages`` lists what is installed where; ``image``, ``network``
-and ``guest`` change the machine; ``cluster`` puts them together and ``cli`` is the command line. Standard library only,
-because tools/hosts.py runs this, through the link tools/localhosts, before any virtual environment exists.
+and ``guest`` change the machine; ``cluster`` puts them together. Standard library only, because tools/hosts.py runs
+this, through the link tools/localhosts, before any virtual environment exists.
 """
 
 from __future__ import annotations

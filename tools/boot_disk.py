@@ -10,9 +10,9 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from . import image
-from .plan import HostsError
-from .system import run
+from localhosts import image
+from localhosts.plan import HostsError
+from localhosts.system import run
 
 _SECTOR = 512
 _START = 2048  # sectors before the first partition, where BIOS finds GRUB

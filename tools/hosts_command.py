@@ -13,9 +13,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from . import cluster, guest, image
-from .plan import HostsError, check_cluster_name
-from .system import Progress
+from localhosts import cluster, guest, image
+from localhosts.plan import HostsError, check_cluster_name
+from localhosts.system import Progress
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
