@@ -19,6 +19,7 @@ from ..module_utils import _lock
 from ..module_utils._host.credentials import parse_keys_by_host
 from ..module_utils._pki import certificates as _pki
 from ..module_utils._pki import host as _pki_host
+from ..plugin_utils._arguments import read_arguments, read_options
 from ..plugin_utils._plan import host_keys
 from ..plugin_utils._plan.pki import OF_CLUSTER, is_ending
 from ..plugin_utils._store import Store
@@ -34,20 +35,6 @@ try:
 except ImportError:  # ansible-core needs it, too, so that no play comes here without
     pass
 
-ARGUMENTS: dict[str, dict[str, t.Any]] = {
-    "directory": {"type": "path", "required": True},
-    "authorities": {"type": "list", "elements": "str", "default": []},
-    "cluster": {"type": "str", "default": "flotilla"},
-    "passphrase": {"type": "str", "default": "", "no_log": True},
-    "secrets": {"type": "dict", "default": {}, "no_log": True},
-    "read_only": {"type": "bool"},
-    "authority_days": {"type": "int", "default": 3650},
-    "days": {"type": "int", "default": 365},
-    "requests": {"type": "dict", "default": {}},
-    "requests_in": {"type": "str"},
-    "rotation": {"type": "str", "choices": ["trust", "switch", "drop"]},
-    "reissue_before": {"type": "str", "default": ""},
-}
 LOCK_TIMEOUT = 60
 
 
@@ -270,8 +257,9 @@ class ActionModule(ActionBase):
     def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:
         """Return what RETURN of the module describes."""
         result = super().run(tmp, task_vars)
-        action: t.Any = self  # ansible-core's plugins have no annotations
-        _validation, params = action.validate_argument_spec(argument_spec=ARGUMENTS)
+        options = read_options(self)
+        options["passphrase"]["no_log"] = options["secrets"]["no_log"] = True
+        params = read_arguments(self, options)
         if params["requests_in"]:
             params["requests"] = {**params["requests"], **registered(params["requests_in"], task_vars or {})}
         store = Store(

@@ -8,13 +8,8 @@ from __future__ import annotations
 
 import hashlib
 
-_BLOCK = 1 << 20
-
 
 def sha256_of(path: str) -> str:
     """SHA-256 of a file in hexadecimal. Raises OSError."""
-    digest = hashlib.sha256()
     with open(path, "rb") as stream:
-        for block in iter(lambda: stream.read(_BLOCK), b""):
-            digest.update(block)
-    return digest.hexdigest()
+        return hashlib.file_digest(stream, "sha256").hexdigest()

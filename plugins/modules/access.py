@@ -18,11 +18,6 @@ extends_documentation_fragment:
   - flotilla.cluster._attributes.actiongroup_fleet
   - flotilla.cluster._fleet
   - flotilla.cluster._fleet.retry
-attributes:
-  check_mode:
-    support: full
-  diff_mode:
-    support: full
 options:
   keys:
     description: All keys. One that exists keeps its secret when its role, applications or end change.

@@ -17,8 +17,6 @@ extends_documentation_fragment:
   - flotilla.cluster._attributes.actiongroup_fleet
   - flotilla.cluster._fleet
 attributes:
-  check_mode:
-    support: full
   diff_mode:
     support: none
 options:

@@ -10,6 +10,7 @@ import os
 import re
 
 VARIABLE = "FLOTILLA_ETCD_BOOTSTRAP="
+#: In the data directory: the playbook that is changing the data, until nobody needs it any more to go on.
 UNFINISHED = ".unfinished"
 
 

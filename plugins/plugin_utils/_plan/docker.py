@@ -13,6 +13,8 @@ import shlex
 import typing as t
 from urllib.parse import urlsplit
 
+from ansible.module_utils.common.dict_transformations import dict_merge
+
 from ...module_utils._common.unit.records import UNLIMITED_LINES
 from . import docker_files, docker_values
 from .hosts import Cluster, Controller, Host
@@ -112,7 +114,7 @@ class Machine:
             "registry-mirrors": asked.registry_mirrors,
         }
         given = {key: value for key, value in variables.items() if value}
-        return docker_files.combined(given, asked.daemon)
+        return dict(dict_merge(given, asked.daemon))
 
     @property
     def tls(self) -> dict[str, t.Any]:
@@ -364,9 +366,7 @@ class Machine:
 
     def _podman_files(self) -> list[File]:
         """Docker's command, and a docker.service for units that are ordered after it."""
-        settings = docker_files.combined(
-            {"containers": {"log_driver": "journald"}, "engine": {}}, self.asked.podman_settings
-        )
+        settings = dict_merge({"containers": {"log_driver": "journald"}, "engine": {}}, self.asked.podman_settings)
         mirrors = [
             {"location": re.sub("/$", "", re.sub("^https?://", "", mirror)), "insecure": mirror.startswith("http://")}
             for mirror in self.asked.registry_mirrors

@@ -16,16 +16,6 @@ Settings = t.Mapping[str, t.Any]
 ROTATING = ("json-file", "local")  # log drivers that know max-size and max-file
 
 
-def combined(below: Settings, above: Settings) -> dict[str, t.Any]:
-    """Both, dictionaries key by key; the second one wins."""
-    merged = dict(below)
-    for key, value in above.items():
-        known = merged.get(key)
-        both = isinstance(known, t.Mapping) and isinstance(value, t.Mapping)
-        merged[key] = combined(t.cast(Settings, known), value) if both else value
-    return merged
-
-
 def _logs(asked: Settings, defaults: Settings, theirs: Settings) -> dict[str, t.Any]:
     """Defaults of logs, and None for options of the host's log driver when another one is asked for."""
     before = theirs.get("log-driver") or "json-file"
@@ -50,7 +40,7 @@ def settings(asked: Settings, defaults: Settings, host: Settings | None = None) 
     kept = {key: value for key, value in defaults.items() if key not in theirs and not key.startswith("log-")}
     if "log-opts" in defaults or "log-driver" in asked:
         kept.update(_logs(asked, defaults, theirs))
-    return combined(kept, asked)
+    return dict(dict_merge(kept, dict(asked)))
 
 
 # docker knows its own registry by the address of an older one

@@ -12,7 +12,7 @@ import typing as t
 
 from ...module_utils._common.etcd_versions import floor_warning, parse
 from ...module_utils._common.layout import BUNDLE
-from ...module_utils._etcd.local import parse_data_dir
+from ...module_utils._etcd.local import UNFINISHED, parse_data_dir
 from . import etcd_first_boot, etcd_programs, etcd_start, etcd_values
 from . import programs as of_layout
 from .hosts import Cluster, Controller, Host, address, in_url, listen_address
@@ -22,8 +22,6 @@ from .settings import Etcd
 BOOTSTRAP_FILE = "/etc/flotilla/etcd-bootstrap.env"
 #: The discovery token, for as long.
 DISCOVERY_FILE = "/etc/flotilla/etcd-discovery.env"
-#: In the data directory: the playbook that is changing the data, until nobody needs it any more to go on.
-UNFINISHED = ".unfinished"
 #: Names of certificates that run out one day.
 CERTIFICATES = ("etcd-peer-ca", "etcd-peer", "etcd-client-ca", "etcd-server", "etcd-client")
 #: What hosts have that were never started.

@@ -12,7 +12,7 @@ import json
 import re
 import typing as t
 
-from ...module_utils._common.etcd_versions import discovery_problem, flag_problems
+from ...module_utils._common.etcd_versions import discovery_problem, flag_problems, parse
 from .etcd_programs import Release
 from .hosts import Cluster, Host
 from .settings import Etcd
@@ -100,17 +100,12 @@ def release_problems(settings: Etcd, wanted: Release) -> list[str]:
         problems.append(
             f"etcd_release_sha256 is {wanted.sha256!r}: give the 64 hexadecimal digits from the release's SHA256SUMS"
         )
-    if settings.enable_v2 and _minor(wanted.version) >= (3, 6):
+    if settings.enable_v2 and (parse(wanted.version) or ())[:2] >= (3, 6):
         problems.append(
             f"etcd_enable_v2 is set and etcd_release_version is {wanted.version}: etcd has the v2 API, up to 3.5 only,"
             " so use a release of 3.5 or leave etcd_enable_v2 unset"
         )
     return problems
-
-
-def _minor(version: str) -> tuple[int, int]:
-    match = re.match(r"(\d+)\.(\d+)", version)
-    return (int(match[1]), int(match[2])) if match else (0, 0)
 
 
 def bootstrap_problems(settings: Etcd, count: int, version: str) -> list[str]:

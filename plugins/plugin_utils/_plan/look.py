@@ -13,8 +13,9 @@ from urllib.parse import urlsplit
 from ...module_utils._common.layout import USR, Layout
 from ...module_utils._common.network import SETTINGS_FILE
 from ...module_utils._common.protocol import VERSION_FILE
+from ...module_utils._etcd.local import UNFINISHED
 from .. import _bundle
-from .etcd import BOOTSTRAP_FILE, UNFINISHED
+from .etcd import BOOTSTRAP_FILE
 from .etcd_programs import INSTALLER, ROOT
 from .firewall import RULES
 from .member import UNIT

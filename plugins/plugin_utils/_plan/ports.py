@@ -99,21 +99,16 @@ def _find_links(source: Host, parts: t.Mapping[str, Roles], cluster: Cluster, sh
     return links
 
 
-def _choose_listeners(host: Host, tried: t.Iterable[tuple[str, int]]) -> list[dict[str, t.Any]]:
-    """Return those of a host's ports that others try, and that no service has yet."""
+def _divide_own_ports(host: Host, tried: t.Iterable[tuple[str, int]]) -> tuple[list[dict[str, t.Any]], list[Link]]:
+    """Return of a host's ports that others try those that no service has yet, and those of services, which may end."""
     at = listen_address(host, "etcd_address")
-    return [
-        {"protocol": protocol, "address": at if protocol == "tcp" else "", "port": port}
-        for protocol, port in sorted(tried)
-        if protocol == "udp" or not _is_held(host, port, at)
-    ]
-
-
-def _find_own_links(host: Host, tried: t.Iterable[tuple[str, int]]) -> list[Link]:
-    """Return those of a host's ports that others try at a service, which may have ended by then."""
-    at = listen_address(host, "etcd_address")
-    held = (port for protocol, port in sorted(tried) if protocol == "tcp" and _is_held(host, port, at))
-    return [Link(host.name, "tcp", at, port) for port in held]
+    free, held = [], []
+    for protocol, port in sorted(tried):
+        if protocol == "tcp" and _is_held(host, port, at):
+            held.append(Link(host.name, protocol, at, port))
+        else:
+            free.append({"protocol": protocol, "address": at if protocol == "tcp" else "", "port": port})
+    return free, held
 
 
 def plan_probes(parts: t.Mapping[str, Roles], cluster: Cluster) -> dict[str, Probe]:
@@ -131,11 +126,13 @@ def plan_probes(parts: t.Mapping[str, Roles], cluster: Cluster) -> dict[str, Pro
     tried: dict[str, set[tuple[str, int]]] = {name: set() for name in parts}
     for link in (link for own in links.values() for link in own if link.is_tried):
         tried[link.host].add((link.protocol, link.port))
+    listeners = {}
     for name, own in links.items():
-        own += _find_own_links(cluster.hosts[name], tried[name])
+        listeners[name], held = _divide_own_ports(cluster.hosts[name], tried[name])
+        own += held
     return {
         name: Probe(
-            listen=_choose_listeners(cluster.hosts[name], tried[name]),
+            listen=listeners[name],
             admit=firewall.list_host_networks(cluster.hosts[name], cluster)
             if name in outdated and any(protocol == "tcp" for protocol, _port in tried[name])
             else [],
