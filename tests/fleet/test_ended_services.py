@@ -20,6 +20,7 @@ from flotilla.fleetd.agent.states import NotUpError
 from flotilla.messages.data_calls import InstallVolumes
 
 DB, SEED = "shop-db@1.service", "shop-seed@1.service"
+GLOBAL_MIGRATION = "migrate: {image: migrate, deploy: {mode: global-job}}"
 
 
 def write(shop: Shop, command="fill", **more):
@@ -304,6 +305,31 @@ def test_a_global_service_is_started_again_only_where_it_was_running(shop: Shop,
     shop.ok("stop")
     shop.ok("start")
     assert [one.systemd.starts[unit] for one in shop.cluster.machines] == [2, 4, 4]
+
+
+@pytest.mark.parametrize("is_well", [True, False], ids=["exited", "failed"])
+def test_a_global_service_stays_ended_through_a_drain_until_it_is_stopped(shop: Shop, is_well):
+    shop.up(1, f"seed: {{image: seed, restart: 'no', deploy: {{mode: global}}}}, {GLOBAL_MIGRATION}")
+    unit, systemd = "shop-seed.service", shop.cluster.machines[0].systemd
+    shop.cluster.call(lambda: systemd.end(unit, is_well))
+    await_record(shop, unit)
+    shop.ok("drain", "core-a")
+    shop.ok("undrain", "core-a")
+    await_record(shop, unit)
+    await_record(shop, "shop-migrate.service", "abc")
+    wait("its file", SECONDS, lambda: ("a" * 32, unit) in read_records(shop).states, pause=0.05)
+    time.sleep(2)
+    assert read_records(shop).states["a" * 32, unit].sub == ("exited" if is_well else "failed-earlier")
+    assert (systemd.starts[unit], systemd.starts["shop-migrate.service"], unit in read_records(shop).targets) == (
+        1,
+        1,
+        False,
+    )
+    shop.ok("drain", "core-a")
+    shop.ok("stop", "seed")
+    shop.ok("start", "seed")
+    shop.ok("undrain", "core-a")
+    wait("its start", SECONDS, lambda: systemd.starts[unit] == 2, pause=0.05)
 
 
 def test_a_global_service_stays_exited_through_a_restore_that_has_to_be_repeated(shop: Shop):

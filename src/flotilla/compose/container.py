@@ -17,7 +17,7 @@ from ..plan.render.files import is_line
 from ..spec.container import ContainerConfig, Port, map_texts, merge_configs
 from ..spec.proxy import PORTS_MAX
 from ..spec.run_options import parse_seconds, parse_size
-from ..spec.service import PORT, Service
+from ..spec.service import PORT, Retries, Service
 from . import jobs, keys, options
 from .mounts import Mounts
 from .report import Model, Project, Report
@@ -119,7 +119,7 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
         # not what is exposed: a worker has the image of a server, and does not listen
         "wait_for_ports": [int(port["target"]) for port in service.get("ports") or () if port.get("protocol") != "udp"],
         "pull": _pull(str(service.get("pull_policy") or "")),
-        "restart": _restart(name, service, once, report),
+        "restart": _restart(service, once),
         "start_timeout": None if once or is_unchecked else _start_timeout(service),
         "stop_timeout": options.seconds(service["stop_grace_period"]) if service.get("stop_grace_period") else None,
     }
@@ -292,13 +292,22 @@ def _pull(policy: str) -> str:
     return "always" if policy in ("daily", "weekly") or policy.startswith("every_") else ""
 
 
-def _restart(name: str, service: Model, once: bool, report: Report) -> str:
+def read_retries(name: str, service: Model, report: Report) -> Retries | None:
+    """Return the limit of a service's restarts. As with docker, 0 is none."""
+    if (policy := (service.get("deploy") or {}).get("restart_policy")) is not None:
+        key, most = "deploy.restart_policy.max_attempts", str(policy.get("max_attempts") or 0)
+    else:
+        key, most = "restart", str(service.get("restart") or "").partition(":")[2] or "0"
+    if not re.fullmatch("[0-9]{1,9}", most):
+        report.refuse(f"services.{name}.{key}", f'"{most}" is no number of retries: give one such as 3, or none')
+        return None
+    return Retries(int(most), options.seconds((policy or {}).get("window") or "")) if int(most) else None
+
+
+def _restart(service: Model, once: bool) -> str:
     """When it is started again, "" when the file does not say so."""
     policy = (service.get("deploy") or {}).get("restart_policy")
-    restart, _colon, retries = str(service.get("restart") or "").partition(":")
-    if retries:
-        sentence = f"the retry limit {retries} is ignored, so it restarts after every failure: write on-failure, or no"
-        report.warn(f"services.{name}.restart", sentence)
+    restart = str(service.get("restart") or "").partition(":")[0]
     if policy is not None:  # it wins over restart, as with docker compose
         restart = {"none": "no", "on-failure": "on-failure"}.get(policy.get("condition"), "always")
     if restart in ("always", "unless-stopped"):

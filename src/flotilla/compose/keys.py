@@ -165,10 +165,10 @@ KEYS: dict[str, Key] = {
     "services.*.deploy.resources.reservations.generic_resources": _refused(
         "label the machines that have the resource, and require the label in `deploy.placement.constraints`"
     ),
-    "services.*.deploy.restart_policy": Key("`condition` is `restart`"),
+    "services.*.deploy.restart_policy": Key(
+        "`condition` is `restart`. `max_attempts` limits the restarts, and a run as long as `window` resets that"
+    ),
     "services.*.deploy.restart_policy.delay": _ignored("the pause grows from a second to half a minute"),
-    "services.*.deploy.restart_policy.max_attempts": _ignored("systemd never gives up", 0),
-    "services.*.deploy.restart_policy.window": _ignored("systemd never gives up"),
     "services.*.deploy.rollback_config": _ignored(_ROLLED_BACK),
     "services.*.deploy.update_config.delay": _ignored("the next replica is updated as soon as one is up", "0s"),
     "services.*.deploy.update_config.failure_action": _ignored(_ROLLED_BACK, "rollback"),
@@ -257,7 +257,7 @@ KEYS: dict[str, Key] = {
     "services.*.restart": Key(
         "`restart`. Without it, what has `ports`, `expose`, or a health check and no `command`, runs `always`,"
         " and all else until it ends with 0."
-        " The number of `on-failure:3` has no effect, with a warning: systemd never gives up"
+        " With `on-failure:3` it is restarted three times, on all machines together, and then stays failed"
     ),
     "services.*.runtime": _option("--runtime"),
     "services.*.scale": Key("`replicas`"),

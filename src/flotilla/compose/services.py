@@ -16,6 +16,7 @@ from ..spec import order as _service_order
 from ..spec.container import ContainerConfig
 from ..spec.deployment import Build
 from ..spec.project_files import Entry, ProjectFiles
+from ..spec.service import Retries
 from . import builds, container, differences, extension, jobs, keys, mounts, networks, published, secret_arguments
 from .container import Description
 from .extension import OURS
@@ -63,6 +64,7 @@ class Imported:
     :ivar uncopied: for each volume whose folder has files that cannot be brought to it, the error that says so
     :ivar project_files: by the names of services; ``trees`` has their contents
     :ivar settings: ``backup`` and ``verify``, as far as the files have them
+    :ivar retries: by the names of services
     """
 
     services: list[Description]
@@ -76,6 +78,7 @@ class Imported:
     project_files: dict[str, list[ProjectFiles]]
     trees: dict[str, t.Sequence[Entry]]
     settings: dict[str, t.Any]
+    retries: dict[str, Retries | None]
 
 
 def read(project: Project, source: Source, known: Known) -> Imported:
@@ -97,6 +100,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     used = {volume for mount in mounted.values() for volume, _origin in mount.origins}
     _refuse_missing(mounts.external(project.model, used.difference(known.mounted)), known, report)
     drafts = {name: container.describe(name, project, mounted[name], name in awaited, report) for name in services}
+    retries = {project.named(name): container.read_retries(name, one, report) for name, one in services.items()}
     built = builds.read_all(project, report)
     for name, build in built.items():
         drafts[name]["image"] = build.image
@@ -142,6 +146,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
         project_files={project.named(name): one.brought.files for name, one in mounted.items()},
         trees={name: entries for one in mounted.values() for name, entries in one.brought.trees.items()},
         settings=settings,
+        retries=retries,
     )
 
 

@@ -126,6 +126,7 @@ class Application:
         if errors:
             raise RefusedError(errors)
         services = [replace(one, project_files=tuple(imported.project_files.get(one.name, ()))) for one in services]
+        services = [replace(one, retries=imported.retries.get(one.name)) for one in services]
         deployment = Deployment(
             self.name,
             [*others.services, *(replace(one, compose_config=imported.configs.get(one.name)) for one in services)],

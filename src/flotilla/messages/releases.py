@@ -436,6 +436,7 @@ class ClusterMachine:
     subnet: str = ""
     faults: tuple[str, ...] = ()
     """The kinds of those that it has."""
+    time_zone: str = ""
 
 
 @dataclass(frozen=True)

@@ -42,7 +42,7 @@ from ..spec.container import ContainerConfig, list_changes, map_texts
 from ..spec.deployment import Deployment
 from ..spec.request import Policy
 from ..spec.service import Service
-from . import backups, guards, network, ordering, ports, project_files, sharing, standby, update_order
+from . import backups, guards, network, ordering, ports, project_files, runs, schedules, sharing, standby, unchanged
 from .claims import compute_claims
 from .data import find_metadata_errors, warn_of_separate_data
 from .errors import Conflict
@@ -71,6 +71,8 @@ _SHOWN_AS = {
     "may_leave_data": "",
     "has_single_data": "",
     "standby_seconds": "standby",
+    "retries": "restart",
+    "time_zone": "time zone",
 }
 
 
@@ -186,6 +188,10 @@ def _parts(own: ApplicationNetwork) -> dict[str, object]:
     return {**{service.name: service for service in own.services}, **routes}
 
 
+def _list_fenced(among: Iterable[StoredUnit | ReleaseUnit]) -> set[str]:
+    return {unit.service for unit in among if ("X-Fleet", "OnPartition", "stop") in unit.options}
+
+
 def _changes(release: Release, state: ClusterState) -> tuple[Change, ...]:
     """Return what a release does to each service, with the keys that change where both descriptions are known."""
     stored = {unit.name: unit for unit in state.own_units}
@@ -196,13 +202,15 @@ def _changes(release: Release, state: ClusterState) -> tuple[Change, ...]:
     changed = [unit.service for unit in release.units if differs(unit, stored.get(unit.name))]
     changed += [name for name in (*has, *had) if had.get(name) != has.get(name)]
     old, new = Deployment.from_json(state.release.description), Deployment.from_json(release.description)
+    newly_fenced = _list_fenced(release.units) - _list_fenced(stored.values())
     changes = []
     for name in dict.fromkeys(changed):
         action = CREATE if name not in before else UPDATE if name in after else REMOVE
         pair = (old.service(name), new.service(name)) if old and new else (None, None)
         is_replaced = any(unit.service == name and unit.name in release.replaced for unit in release.units)
-        pause = update_order.explain_pause(pair[1]) if pair[1] and is_replaced else ""
-        changes.append(Change(name, action, "; ".join(filter(None, (_changed_keys(*pair), pause)))))
+        pause = runs.decide(pair[1]).pause if pair[1] and is_replaced else ""
+        keys = _changed_keys(*pair) or ("fence" if action == UPDATE and name in newly_fenced else "")
+        changes.append(Change(name, action, "; ".join(filter(None, (keys, pause)))))
     return (*changes, *(backups.list_changes(old or Deployment(""), new) if new else ()))
 
 
@@ -230,6 +238,7 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
 
     The other fields of ``base`` are kept, but for those that depend on what is stored now.
     """
+    base = unchanged.keep_units(base, state)
     stored, wanted = {unit.name: unit for unit in state.own_units}, {unit.name: unit for unit in base.units}
     changed = [unit for unit in base.units if differs(unit, stored.get(unit.name))]
     new = [unit for unit in changed if unit.name not in stored]
@@ -351,7 +360,7 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
     """Plan the release of a deployment that :func:`.validation.validate` has accepted; ``pins`` are by name."""
     state = known.state
     deployment = project_files.mark_unwritten(deployment, state, known.reports or ())
-    services = network.with_affinities(deployment, state)
+    services, without_zone = schedules.with_zones(network.with_affinities(deployment, state), state)
     resolved = units.resolve(replace(deployment, services=ports.keep_apart(services)), known.versions)
     staying = {one.name: one for one in known.staying}
     resolved = replace(
@@ -390,7 +399,8 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
         errors=(
             *find_metadata_errors(deployment.services),
             *volumes.errors,
-            *update_order.find_errors(resolved.services),
+            *runs.find_errors(resolved.services),
+            *without_zone,
             *without_standby,
             *without_backup,
             *unresolved,

@@ -33,7 +33,7 @@ def name_served(staged: str) -> str:
     return f"{certificates_group(application)}/{name}"
 
 
-def _with_changes(plan: ReleasePlan, details: Mapping[str, str]) -> ReleasePlan:
+def add_details(plan: ReleasePlan, details: Mapping[str, str]) -> ReleasePlan:
     """Return a plan that tells of one more detail of each of these services."""
     changes = {change.service: change for change in plan.changes}
     for service, detail in details.items():
@@ -49,7 +49,7 @@ def add_certificates(plan: ReleasePlan, staged: Collection[str]) -> ReleasePlan:
     served = {name_served(name).partition("/")[2] for name in staged}
     routes = (route for route in plan.release.network.routes if route.tls and certificate_file(route.host) in served)
     release = replace(plan.release, certificates=tuple(staged), files=(*plan.release.files, *staged))
-    return _with_changes(replace(plan, release=release), {route.proxy: "certificate" for route in routes})
+    return add_details(replace(plan, release=release), {route.proxy: "certificate" for route in routes})
 
 
 def add_restarts(plan: ReleasePlan, outdated: Collection[str], known: Known, policy: Policy) -> ReleasePlan:
@@ -72,4 +72,4 @@ def add_restarts(plan: ReleasePlan, outdated: Collection[str], known: Known, pol
     monitor = max(release.monitor, choose_monitor(policy, (one for one in services if one.name in details)))
     names = tuple(dict.fromkeys(unit.name for unit in units))
     release = replace(release, restarts=names, replaced=(*release.replaced, *names), monitor=monitor)
-    return _with_changes(replace(plan, release=release), details)
+    return add_details(replace(plan, release=release), details)

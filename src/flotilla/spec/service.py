@@ -106,6 +106,14 @@ class Resources:
     cpus: float | None = key("CPUs, such as V(0.5).", default=None)
 
 
+@dataclasses.dataclass(frozen=True)
+class Retries:
+    """How often a replica is restarted at ``most``. A run of ``window`` seconds begins the count anew; 0: none does."""
+
+    most: int
+    window: int = 0
+
+
 @dataclasses.dataclass(frozen=True, kw_only=True)
 class Service:
     """An entry of ``service_list``."""
@@ -324,6 +332,8 @@ class Service:
     """What a compose file says of its containers, beyond the keys above."""
     project_files: Sequence[ProjectFiles] = ()
     """What its containers get of a compose project: files, folders, configs and secrets."""
+    retries: Retries | None = None
+    """The limit that a compose file sets to its ``restart``."""
 
     # What the planner adds.
     placed_files: Sequence[PlacedFile] = ()
@@ -348,6 +358,8 @@ class Service:
     """Whether it mounts data of a service with ``constraints.single``, and so is fenced with that."""
     standby_seconds: int = 0
     """The shortest ``standby`` of its application, if it has ``data``."""
+    time_zone: str = ""
+    """That of a ``schedule`` which names none; "" for each machine's own."""
     file_groups: Sequence[str] = ()
     """The groups of the cluster's files that its containers may get, beside that of its application."""
     pinned_image: str = ""

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What is known of the runs of scheduled jobs: each machine writes ``job/MACHINE/UNIT`` for those that it has. Pure."""
+"""What is known of the runs of jobs, and of retries: each machine writes ``job/MACHINE/UNIT`` for its units. Pure."""
 
 from __future__ import annotations
 
@@ -9,6 +9,20 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from ..messages.overview import CUT, FAILED, RUNNING, SUCCEEDED, TIMED_OUT, JobRun
+
+
+@dataclass(frozen=True, order=True)
+class Tally:
+    """How often one revision of a unit has run. Of two, the greater is the later.
+
+    :ivar resets: how often the count of its ``failures`` has begun anew
+    :ivar has_begun: whether it is a migration that has begun its one run
+    """
+
+    revision: int = 0
+    resets: int = 0
+    failures: int = 0
+    has_begun: bool = False
 
 
 @dataclass(frozen=True)
@@ -20,6 +34,7 @@ class JobRecord:
     :ivar invocation: systemd's id of the last run
     :ivar trouble: the last run that did not succeed
     :ivar has_recovered: whether one has succeeded since
+    :ivar tally: in place of all that, for a migration or a replica with a limit of retries
     """
 
     timer: int = 0
@@ -28,6 +43,7 @@ class JobRecord:
     last: JobRun | None = None
     trouble: JobRun | None = None
     has_recovered: bool = False
+    tally: Tally | None = None
 
     @property
     def is_running(self) -> bool:
@@ -52,6 +68,11 @@ def combine(records: Iterable[JobRecord]) -> JobRecord:
     known = list(records) or [JobRecord()]
     latest, newest = max(known, key=_rank), max(one.timer for one in known)
     return replace(latest, timer=newest, due=max(one.due for one in known if one.timer == newest))
+
+
+def combine_tallies(records: Iterable[JobRecord], revision: int) -> Tally:
+    """Return what the records of several machines say of one revision of a unit."""
+    return max((one.tally for one in records if one.tally and one.tally.revision == revision), default=Tally(revision))
 
 
 def take_over(records: Iterable[JobRecord], machine: str, now: int) -> JobRecord:

@@ -105,6 +105,20 @@ class Unit:
         """Whether it is a scheduled job or a migration of an application."""
         return self.mark("Job") == "true"
 
+    @property
+    def retries(self) -> int:
+        """How often it is restarted after failures, on all machines together; 0 for no limit."""
+        return int(text) if (text := self.mark("Retries")).isdecimal() else 0
+
+    @property
+    def retry_window(self) -> int:
+        """The seconds for which it has to run until earlier retries no longer count; 0 for never."""
+        return int(text) if (text := self.mark("RetryWindowSec")).isdecimal() else 0
+
+    @property
+    def is_never_restarted(self) -> bool:
+        return ("Service", "Restart", "no") in self.options
+
     @cached_property
     def data_if_written(self) -> list[str]:
         """Its volumes with files of a project, which are data only where the cluster has a record of them."""
@@ -154,6 +168,7 @@ class Machine:
     """The floating addresses that it has."""
     stream_certificate: str = ""
     """By which other machines know it in streams: DER in base64."""
+    time_zone: str = ""
 
 
 class Failed(NamedTuple):
@@ -175,6 +190,7 @@ class Target:
     that must not run twice (OnPartition=stop), until it has stopped it; ``data`` is where a unit that sticks keeps its
     data, for when it comes again. The record outlives the unit for both. ``exited`` is the hash with which a replica
     has exited with 0, and ``failed_with`` that with which it has failed for good. Neither is started again.
+    ``exited_on`` and ``given_up_on`` keep the same for a global unit, by the machines that it has left.
     """
 
     machine: str = ""
@@ -187,6 +203,8 @@ class Target:
     failed: Failed = NOT_FAILED
     exited: str = ""
     failed_with: str = ""
+    exited_on: dict[str, str] = field(default_factory=dict, hash=False)
+    given_up_on: dict[str, str] = field(default_factory=dict, hash=False)
 
     @property
     def last_machine(self) -> str:
@@ -256,6 +274,8 @@ class UnitState:
     """The revision of the unit that ``error`` is about, or else whose one run has failed; 0 if it holds for any."""
     updating: bool = False
     """The machine is replacing the content ``hash`` by a reload, so that content may have stopped running."""
+    excused: bool = False
+    """It has failed with its machine, which is no end by itself."""
 
 
 def _dump(record: dict[str, object], **optional: object) -> str:
@@ -416,6 +436,8 @@ def encode_target(target: Target, epoch: int = 0) -> str:
         failed_on=target.failed.machines,
         failed_revision=target.failed.revision,
         failed_with=target.failed_with,
+        exited_on=target.exited_on,
+        given_up_on=target.given_up_on,
         leaves=target.leaves,
         moved=target.moved,
     )
@@ -429,7 +451,8 @@ def decode_target(key: str, text: bytes | str) -> Target:
     if texts["exited"].startswith("failed "):  # earlier records have both ends in one field
         texts |= {"exited": "", "failed_with": texts["exited"].removeprefix("failed ")}
     failed = Failed(_list(key, record, "failed_on"), int(_number(key, record, "failed_revision")))
-    return Target(**texts, done=done, failed=failed)
+    exited_on, given_up_on = _texts(key, record, "exited_on"), _texts(key, record, "given_up_on")
+    return Target(**texts, done=done, failed=failed, exited_on=exited_on, given_up_on=given_up_on)
 
 
 def _encode_volume(volume: Volume) -> str:
@@ -494,6 +517,7 @@ def encode_state(state: UnitState) -> str:
         crashes=state.crashes,
         error_revision=state.error_revision,
         updating=state.updating,
+        excused=state.excused,
     )
 
 
@@ -518,6 +542,7 @@ def decode_state(key: str, machine: str, name: str, text: bytes | str) -> UnitSt
         crashes=int(_number(key, record, "crashes")),
         error_revision=int(_number(key, record, "error_revision")),
         updating=record.get("updating") is True,
+        excused=record.get("excused") is True,
     )
 
 
@@ -540,7 +565,7 @@ def decode_etcd_members(key: str, text: bytes | str) -> dict[str, bool]:
 def encode_machine(machine: Machine) -> str:
     always = ("boot_id", "cpus", "id", "ip", "memory", "metadata", "nonce", "protocol", "version")
     if_any = ["booted", "certificates_end", "name", "podman", "faults", "recovering", "warnings", "written", "floating"]
-    if_any += ["stream_certificate", "api_address", "draining"]
+    if_any += ["stream_certificate", "api_address", "draining", "time_zone"]
     return _dump({key: getattr(machine, key) for key in always}, **{key: getattr(machine, key) for key in if_any})
 
 
@@ -568,4 +593,5 @@ def decode_machine(key: str, machine_id: str, text: bytes | str) -> Machine:
         stream_certificate=_text(key, record, "stream_certificate"),
         api_address=_text(key, record, "api_address"),
         draining=record.get("draining") is True,
+        time_zone=_text(key, record, "time_zone"),
     )

@@ -226,6 +226,10 @@ class Presence:
         """Say which release of podman makes services of Quadlets here, "" for none."""
         self._tell(replace(self.machine, podman=release))
 
+    def tell_time_zone(self, zone: str) -> None:
+        """Say which time zone this machine has, "" if that has no name."""
+        self._tell(replace(self.machine, time_zone=zone))
+
     def tell_draining(self) -> None:
         """Say that this machine is shutting down, so that its units move."""
         self._tell(replace(self.machine, draining=True))

@@ -475,7 +475,7 @@ WITH_THE_ROW_ABOVE = {
     "services.*.depends_on.*": "required",
     "services.*.deploy.resources.reservations": "cpus memory",
     "services.*.deploy.resources.reservations.devices": "capabilities count device_ids driver",
-    "services.*.deploy.restart_policy": "condition",
+    "services.*.deploy.restart_policy": "condition max_attempts window",
     "services.*.gpus": "capabilities count device_ids driver",
     "services.*.healthcheck": "interval retries test timeout",
     "services.*.ports": "app_protocol host_ip name protocol published target",

@@ -36,7 +36,7 @@ def list_keys(sentences: list[str]) -> list[str]:
 
 
 def test_keys_without_effect_are_warned_of_unless_they_ask_for_what_happens(files: Files) -> None:
-    deploy = {"restart_policy": {"max_attempts": 3}, "update_config": {"delay": "5s", "failure_action": "rollback"}}
+    deploy = {"restart_policy": {"delay": "3s"}, "update_config": {"delay": "5s", "failure_action": "rollback"}}
     network = {"driver": "weave", "driver_opts": {"mtu": "9"}, "ipam": {"driver": "default"}}
     plan = read(
         files,
@@ -49,7 +49,7 @@ def test_keys_without_effect_are_warned_of_unless_they_ask_for_what_happens(file
     assert list_keys(plan.warnings) == [
         "networks.default.driver",
         "networks.default.driver_opts",
-        "services.a.deploy.restart_policy.max_attempts",
+        "services.a.deploy.restart_policy.delay",
         "services.a.deploy.update_config.delay",
         "services.a.volumes",
         "services.c.depends_on.b.restart",

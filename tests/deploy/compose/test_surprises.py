@@ -189,8 +189,9 @@ def test_no_time_to_stop_is_kept(files: Files) -> None:
     assert "/replica stop %n 0\n" in planned.units[1]["content"]
 
 
-def test_a_limit_of_restarts_is_told(files: Files) -> None:
-    assert told(files.read("services: {a: {image: x, restart: 'on-failure:3'}}")) == ["shop/0.yaml: services.a.restart"]
+def test_a_limit_of_restarts_reaches_the_unit(files: Files) -> None:
+    plan = files.read("services: {a: {image: x, restart: 'on-failure:3'}}")
+    assert (told(plan), "\nRetries=3\n" in stored(plan)[1]["content"]) == ([], True)
 
 
 # -- volumes and files

@@ -220,6 +220,9 @@ def _launched(goal: Goal, unit: Unit, state: UnitState) -> Progress:
         return Progress(DONE, reached=True)
     if stands == FAILED and goal.only_moves and state.sub == FAILED_EARLIER:
         return Progress(ENDED, f"{goal.title} had failed before, and stays so: see 'flotilla start'", reached=True)
+    if stands == FAILED and state.sub == FAILED_EARLIER and runs_once(unit.options):
+        why = "its run was cut or has failed, and may have done all, part or none of its work"
+        return Progress(FAILED, f"{goal.title} is not begun again: {why}; check its data, then deploy again", True)
     if stands == FAILED:
         return Progress(FAILED, f"{goal.title} failed{detail}", reached=True)
     if stands == LOOPING:

@@ -33,6 +33,7 @@ from ...store.presence import Lease
 from ..host import supervisor_client
 from ..host.systemd import ActiveState, Ended, StopCanceledError, Systemd, SystemdError
 from .assignments import Assignments
+from .attempts import Attempts
 from .failures import Failures
 from .fencing import Fence
 from .files import UnitFiles
@@ -86,7 +87,8 @@ class Agent:
         self.publisher = Publisher(self.assignments, self.state_of)
         self.states = UnitStates(systemd, self.local, self._on_new_state)
         self.failures = Failures(self.wanted, self._restart, self.publisher.changed)
-        self.states.on_transition = self.failures.on_state
+        self.attempts = Attempts(self.assignments, self.local, self._kick, self.publisher.changed)
+        self.states.on_transition += [self.failures.on_state, self.attempts.on_state]
         self.fence = Fence(state_files, self.publisher, self._on_fence)
         self.stops = Stops(self.local, self.states, self.publisher, self.fence, grace, self.wanted, self._kick)
         self.installer = Installer(systemd)
@@ -109,11 +111,13 @@ class Agent:
         self._systemd_up = asyncio.Event()
 
     def jobs(self) -> list[Coroutine[Any, Any, None]]:
-        return [self.assignments.run(), self.publisher.run(), self.fence.run(), self.files.run(), self.stops.cuts.run()]
+        parts = self.assignments, self.publisher, self.fence, self.files, self.stops.cuts, self.attempts
+        return [part.run() for part in parts]
 
     def _on_new_state(self, name: str) -> None:
         if (local := self.local.get(name)) and local.has_ended and not self.states.is_at_rest(name):
-            self.local.keep(name, replace(local, done=False))  # somebody has started it
+            self.local.keep(name, replace(local, done=False, failed=False))  # somebody has started it
+            self.attempts.begin_anew(name)
         self.publisher.changed(name)
         self.stops.wake()
 
@@ -126,6 +130,7 @@ class Agent:
             self.local.forget(name)
             self.states.forget(name)
             self.failures.forget(name)
+            self.attempts.forget(name)
             self._halts.pop(name, None)
         else:
             if (before := self.local.get(name)) and before.hash != local.hash:
@@ -251,7 +256,7 @@ class Agent:
             want, have = self.wanted(name), self.local.get(name)
             have = self._check_given_up(name, want, have)
             way = choose_way(want, have, self.units_directory, self.states.get(name, AT_REST))
-            step = next_step(want, have, way)
+            step = self.attempts.amend(next_step(want, have, way), want, have)
             if step is Step.NOTHING:
                 return
             if self._has_to_wait(step, want, have):
@@ -360,10 +365,16 @@ class Agent:
         name = want.name
         reloads = requirements(name, want.options).update_by == "reload"
         started = replace(have.with_end_of(want), job=LAUNCHED, stopped=False, revision=want.revision, reloads=reloads)
-        if want.done:
-            self._set_local(name, started)
+        if want.done or (have.has_migrated and have.revision == want.revision):
+            self._set_local(name, replace(started, done=True))
             return
         await self.publisher.permit(name)
+        if not await self.attempts.may_start(name):
+            await self.systemd.reset_failed(name)
+            await self.states.ask(name)  # a late signal of its stop would count as a start by hand
+            self._set_local(name, replace(started, done=True, failed=True))
+            self.attempts.note_end(name)
+            return
         signals = self.states.signals.get(name, 0)
         try:
             job = await self.systemd.start(self.local.service_of(name))
@@ -371,14 +382,10 @@ class Agent:
             self._blocked[name] = ""
             await self.states.ask(name)  # what systemd made of the file is worth telling
             raise
-        asyncio.get_running_loop().call_later(TOLD_IN, self._ask_without_signal, name, signals)
+        self.attempts.note_start(name)
+        asyncio.get_running_loop().call_later(TOLD_IN, self.states.ask_without_signal, name, signals)
         self._set_local(name, started)
         self._starts[name] = asyncio.create_task(self._await_start(name, started, job))
-
-    def _ask_without_signal(self, name: str, signals: int) -> None:
-        """A start that changed nothing, as the unit was active already, comes with no signal."""
-        if name in self.local and self.states.signals.get(name, 0) == signals:
-            self.states.ask_soon(name)
 
     async def _await_start(self, name: str, started: Local, job: asyncio.Future[Ended]) -> None:
         """See a start to its end, which for a one-shot unit is that of its process."""
@@ -446,7 +453,7 @@ class Agent:
             if have.services or have.application:  # how the old one ended would be told of the new one
                 await self.systemd.reset_failed(service)
         self._blocked.pop(name, None)
-        self._set_local(name, replace(have, job=LOADED, stopped=not have.is_copy_of(want), done=False))
+        self._set_local(name, replace(have.stop(), stopped=not have.is_copy_of(want)))
 
     async def _remove(self, name: str) -> None:
         for service in (self.local.service_of(name), *self.local.alone(name)):
@@ -534,12 +541,8 @@ class Agent:
             log.warning("%s was stopped on this machine, and not by fleet; it is started again in %.0f s", name, delay)
 
     def on_reloaded(self) -> None:
-        """systemd has loaded all units anew; what may have ended or been mended meanwhile is asked for.
-
-        Nothing is asked when systemd drops a unit from memory: only one at rest goes, and a question would load it, to
-        be dropped again.
-        """
-        self.states.ask_soon(*(name for name, state in self.states.items() if state != AT_REST))
+        """systemd has loaded all units anew."""
+        self.states.ask_after_reload()
 
     async def refresh(self) -> None:
         """Read the states of all local units anew, after a (re)connection."""
@@ -581,7 +584,7 @@ class Agent:
         local, want, error = self.local.get(name), self.assignments.wanted.get(name), self.errors.get(name, "")
         if local is not None:
             state = self.failures.add_to(self.states.describe(name, self.machine_id, want))
-            state = replace(state, updating=name in self.publisher.updating)
+            state = replace(state, updating=name in self.publisher.updating, excused=self.attempts.is_excused(name))
             if name in self._blocked:
                 # as upstream says of all that it has tried to start, and its clients wait for
                 state = replace(state, job=LAUNCHED)

@@ -3,6 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Records the runs of this machine's scheduled jobs, and makes up one that has never begun.
 
+That is also how a job runs whose time the clock skips when summer time begins.
+
 systemd's timers start them. A job's unit first asks :meth:`JobRuns.begin`, and is skipped unless etcd has the run.
 """
 
@@ -37,6 +39,10 @@ LOOK_SECONDS = 20.0
 FindNext = Callable[[str, float], Awaitable[float]]
 
 
+def _read_schedule(timer: Assignment) -> str:
+    return next((one.value for one in timer.options if one.name == "OnCalendar"), "")
+
+
 class RefusedError(Exception):
     """A run must not begin; the text says why."""
 
@@ -63,8 +69,7 @@ class JobRuns:
         return timer if timer and timer.desired == LAUNCHED else None
 
     async def _compute_due(self, timer: Assignment, after: float) -> int:
-        schedule = next((one.value for one in timer.options if one.name == "OnCalendar"), "")
-        return int(await self._find_next(schedule, after))
+        return int(await self._find_next(_read_schedule(timer), after))
 
     async def _read(self, name: str) -> JobRecord:
         """Return a job's record; for one that has just come, that of all machines."""
@@ -108,6 +113,8 @@ class JobRuns:
             record = self._end_run(name, record) if record.is_running else record
             record = replace(record, invocation=invocation, last=JobRun(RUNNING, int(now), machine=assigned.machine_id))
             if timer := self._find_timer(name):
+                if not 0 < record.due <= now and await calendar.is_repeat(_read_schedule(timer), now):
+                    raise RefusedError("the clock was put back, and shows the time of this run for the second time")
                 record = replace(record, timer=timer.revision, due=await self._compute_due(timer, now))
             guard = e.if_mod(assigned.keys.assign(assigned.machine_id, name), assigned.revisions.get(name, 0))
             if not await self._write(name, record, guard, still):

@@ -124,12 +124,21 @@ class Local:
     needs: str = ""
     """The services that it depends on, with spaces between them."""
     failed: bool = False
-    """It is ``done`` as a replica that has failed, and not as one that has exited with 0."""
+    """It is ``done`` as it has failed or has no run left, and not as it has exited with 0."""
 
     @property
     def has_ended(self) -> bool:
-        """Whether it is a replica that had ended before, of which systemd knows nothing."""
-        return self.done and not self.once
+        """Whether it had ended before, of which systemd knows nothing: as a replica, or as a migration in vain."""
+        return self.done and (self.failed or not self.once)
+
+    @property
+    def has_migrated(self) -> bool:
+        """Whether it is a migration whose ``revision`` has run to completion."""
+        return self.is_job and self.done and not self.failed
+
+    def stop(self) -> Local:
+        """Return it as it is after a stop. A fence may come before the leader has heard of a migration's end."""
+        return replace(self, job=LOADED, done=self.has_migrated)
 
     def with_end_of(self, want: Assignment) -> Local:
         """Return it with what an assignment says of the unit's end."""

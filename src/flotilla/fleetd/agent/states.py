@@ -57,7 +57,7 @@ class UnitStates(dict[str, ActiveState]):
         super().__init__()
         self.systemd = systemd
         self.on_change = on_change
-        self.on_transition: Callable[[str, ActiveState, ActiveState], None] = lambda _name, _old, _new: None
+        self.on_transition: list[Callable[[str, ActiveState, ActiveState], None]] = []
         self.signals: dict[str, int] = {}
         """How many there were of each unit."""
         self.reasons: dict[str, str] = {}
@@ -81,14 +81,15 @@ class UnitStates(dict[str, ActiveState]):
         local, seen, error = self._local[name], self.get(name, AT_REST), self.reasons.get(name, "")
         if seen.load in UNUSABLE and self.is_at_rest(name):
             error = f"systemd cannot use its file ({seen.load})"
-        elif local.has_ended and self.is_inactive(name):
+        # a migration that was taken for cut may have finished on a machine that has come back
+        elif local.has_ended and self.is_inactive(name) and not (local.once and want and want.done):
             seen = FAILED if local.failed else EXITED  # as on the machine where it has run
         revision = want.revision if want and local.is_copy_of(want) else local.revision
         failed_run = local.revision if local.once and seen.active == "failed" else 0
         return UnitState(
             *(name, machine, local.hash, seen.load, seen.active, seen.sub),
             job=local.job,
-            done=local.revision if local.done and local.once else 0,
+            done=local.revision if local.done and local.once and not local.failed else 0,
             error=error,
             error_revision=revision if error else failed_run,
             digest=local.digest if local.services else "",
@@ -109,6 +110,19 @@ class UnitStates(dict[str, ActiveState]):
         self._see(name, state)
         if state.active in BUSY and time.monotonic() > self._busy[name] + SLOW:
             self.ask_soon(name)
+
+    def ask_without_signal(self, name: str, signals: int) -> None:
+        """Ask after a start that changed nothing, as the unit was active already: it comes with no signal."""
+        if name in self._local and self.signals.get(name, 0) == signals:
+            self.ask_soon(name)
+
+    def ask_after_reload(self) -> None:
+        """Ask for what may have ended or been mended while systemd has loaded all units anew.
+
+        Nothing is asked when systemd drops a unit from memory: only one at rest goes, and a question would load it, to
+        be dropped again.
+        """
+        self.ask_soon(*(name for name, state in self.items() if state != AT_REST))
 
     def ask_soon(self, *names: str) -> None:
         self._unsure.update(names)
@@ -163,7 +177,8 @@ class UnitStates(dict[str, ActiveState]):
         new = ActiveState(load, state.active or old.active, state.sub or old.sub)
         if new != self.get(name):
             self[name] = new
-            self.on_transition(name, old, new)
+            for listener in self.on_transition:
+                listener(name, old, new)
             if new.active == "reloading":
                 self.reasons.setdefault(name, "")  # it may have another one when it is through
             elif old.active != "reloading":

@@ -10,7 +10,6 @@ import logging
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
 
 from ... import etcd as e
 from ...common.unit.name import name_timer
@@ -193,7 +192,7 @@ class Stops:
         is_unknown = name in assigned.unusable or not assigned.known
         if is_unknown and self.is_fenced(name) and self._local[name].job == LAUNCHED:
             await self.stop(name)
-            self._local.keep(name, replace(self._local[name], job=LOADED, done=False))
+            self._local.keep(name, self._local[name].stop())
             self._publisher.changed(name)
 
     def has_failed_by_stop(self, name: str) -> bool:

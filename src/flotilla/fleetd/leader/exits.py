@@ -3,17 +3,18 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Which replicas have ended for good, and stay so on whatever machine they come to. Pure.
 
-A replica ends with 0, or with a failure and ``restart: "no"``. systemd knows that only until the unit leaves its
-machine. So the leader records it, and assigns the unit as done. That lasts until the unit is changed, seen running, or
-stopped by a person.
+A replica ends with 0, or with a failure and ``restart: "no"`` or no retry left. systemd knows that only until the unit
+leaves its machine. So the leader records it, and assigns the unit as done. That lasts until the unit is changed, seen
+running, or stopped by a person.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Literal
 
+from ...common.unit.records import FAILED_EARLIER
 from ...store.model import LAUNCHED, Target, Unit, UnitState
 from .scheduler_input import SchedulerInput
 
@@ -30,6 +31,26 @@ def record_end(target: Target, unit: Unit, end: End) -> Target:
     return replace(target, failed_with=unit.hash) if end == "failed" else replace(target, exited=unit.hash)
 
 
+def _name_version(unit: Unit) -> str:
+    """Return what an end holds for: a migration runs once for each revision."""
+    return str(unit.revision) if unit.is_job else unit.hash
+
+
+def read_end_on(machine: str, unit: Unit, target: Target) -> End:
+    """Return how a global unit had ended on a machine when it left that."""
+    version = _name_version(unit)
+    if target.exited_on.get(machine) == version:
+        return "exited"
+    return "failed" if target.given_up_on.get(machine) == version else ""
+
+
+def record_ends_on(target: Target, unit: Unit, ends: Mapping[str, End]) -> Target:
+    """Return a global unit's target with its ends, which are by machine."""
+    exited_on = {machine: _name_version(unit) for machine, end in ends.items() if end == "exited"}
+    given_up_on = {machine: _name_version(unit) for machine, end in ends.items() if end == "failed"}
+    return replace(target, exited_on=exited_on, given_up_on=given_up_on)
+
+
 def is_replica(unit: Unit) -> bool:
     """Whether a unit is a container of an application that is meant to run all the time."""
     return bool(unit.claims.container) and not unit.is_job
@@ -37,12 +58,13 @@ def is_replica(unit: Unit) -> bool:
 
 def _judge(unit: Unit, states: Iterable[UnitState], recorded: End) -> End:
     own = [one for one in states if (one.hash, one.job) == (unit.hash, LAUNCHED)]
-    if any(one.active == "activating" or one.sub == "running" for one in own):
+    if any(one.active == "activating" or one.sub == "running" or one.excused for one in own):
         return ""
     if any(one.sub == "exited" for one in own):
         return "exited"
-    is_final = ("Service", "Restart", "no") in unit.options
-    return "failed" if is_final and any(one.active == "failed" for one in own) else recorded
+    # a unit with retries passes through "failed" before each, and its machine says when none is left
+    is_final = (one.active == "failed" if unit.is_never_restarted else one.sub == FAILED_EARLIER for one in own)
+    return "failed" if any(is_final) else recorded
 
 
 def has_exited(unit: Unit, states: Iterable[UnitState], target: Target) -> bool:
@@ -60,7 +82,8 @@ def find_end(given: SchedulerInput, unit: Unit, machines: Iterable[str]) -> End:
     """
     if not is_replica(unit) or not (unit.desired == LAUNCHED or unit.name in given.paused):
         return ""
-    states, recorded = [], _read_end(unit, given.targets.get(unit.name, Target()))
+    target = given.targets.get(unit.name, Target())
+    states, recorded = [], _read_end(unit, target)
     for key in ((machine, unit.name) for machine in machines):
         state, copy = given.states.get(key), given.assigns.get(key)
         # one that was told to stop fails if it has to be killed
@@ -68,4 +91,6 @@ def find_end(given: SchedulerInput, unit: Unit, machines: Iterable[str]) -> End:
             states.append(state)
         if unit.is_global and copy and copy.hash == unit.hash:
             recorded = "failed" if copy.failed else "exited" if copy.done else ""
+        elif unit.is_global:
+            recorded = read_end_on(key[0], unit, target)
     return _judge(unit, states, recorded)

@@ -16,6 +16,7 @@ from dataclasses import replace
 from ...common.unit.faults import MEMORY, SYSTEMD, cause
 from ...common.unit.file import runs_once
 from ...store.model import LAUNCHED, NOT_FAILED, Failed, Machine, Target, Unit
+from .exits import find_end
 from .host import Host, group_of
 from .scheduler_input import SchedulerInput
 
@@ -58,6 +59,9 @@ class Healing:
         """Return the words for the fault from which a unit suffers on its host, or ""."""
         kinds = [kind for kind in host.faults(unit.needs) if kind not in (*self._staying, *host.machine.recovering)]
         if not kinds or (unit.desired == LAUNCHED and runs_once(unit.options)):  # a job would begin again
+            return ""
+        # only this machine can tell that its fault was the cause, and it may do so a moment after it tells of the fault
+        if find_end(self._snap, unit, [host.machine.id]) == "failed":
             return ""
         state = self._snap.states.get((host.machine.id, unit.name))
         # what runs without memory may be what has taken it, and would take that of the next machine

@@ -17,7 +17,7 @@ from ...common.unit.claim import collision
 from ...common.unit.file import Requirements, requirements
 from ...common.unit.glob import glob_match
 from ...store.model import INACTIVE, Assignment, Target, Unit
-from .exits import End, find_end, is_replica, record_end
+from .exits import End, find_end, is_replica, read_end_on, record_end, record_ends_on
 from .host import group_of, images_of
 from .placement import Placement
 from .readiness import coming_up, is_up
@@ -134,7 +134,19 @@ class Planner(Placement):
             return bool(find_end(self.given, unit, [machine_id]))
         key = (machine_id, unit.name)
         state, old = self.given.states.get(key), self.given.assigns.get(key)
+        if read_end_on(machine_id, unit, self.given.targets.get(unit.name, Target())):
+            return True
         return unit.revision in {state.done if state else 0, old.revision if old and old.done else 0} - {0}
+
+    def _list_ends_left(self, unit: Unit, known: Target) -> dict[str, End]:
+        """Return how a global unit of an application has ended on the machines where no assignment will tell that."""
+        if not unit.application:
+            return {}
+        held = self.held.get(unit.name, set())
+        leaving = (held & self.hosts.keys()) - self._wanted_on(unit.name)
+        machines = leaving | ({*known.exited_on, *known.given_up_on} - held)
+        done = (one for one in sorted(machines) if self._is_done_on(one, unit))
+        return {one: find_end(self.given, unit, [one]) or "exited" for one in done}
 
     def _is_in_the_way(self, unit: Unit, machine_id: str) -> bool:
         """Whether the machine has yet to stop a unit beside which this one must not run, or a peer that it follows."""
@@ -220,8 +232,11 @@ class Planner(Placement):
             new = Target(self.fixed[name], reason, done)
         elif name in self.placed:
             new = Target(self.placed[name], reason, done)
-        elif unit.is_global and not reason:
-            return None, known is not None
+        elif unit.is_global:
+            ends = self._list_ends_left(unit, known or Target())
+            if not (reason or ends):
+                return None, known is not None
+            new = record_ends_on(Target("", reason, done, self._leaves(name)), unit, ends)
         else:
             new = Target("", reason, done, self._leaves(name))
         new = replace(new, failed=failed) if (failed := self.failed_on(unit)).machines else new

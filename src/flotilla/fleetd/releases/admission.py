@@ -23,7 +23,8 @@ from ...messages.machine_calls import InspectImages, ListOutdatedUnits, ListReso
 from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.protection import RestorePlan
 from ...messages.releases import ACTIVE, DEPLOYED, FAILED, Application, ClusterState, ImagePin, ReleaseStatus
-from ...plan import backups, clones, partial, planner, rollback, secrets, steps
+from ...messages.verdict import time_text
+from ...plan import backups, clones, partial, planner, rollback, schedules, secrets, steps
 from ...plan.access.authorization import Permit, require_grants
 from ...plan.access.needs import Need
 from ...plan.errors import PlanError
@@ -104,7 +105,7 @@ class Admission:
             _check_base(view.state.application, request)
         if plan.takeover:  # the client is about to stop containers for it
             _check_versions(view.records)
-        return plan
+        return await _add_next_runs(plan)
 
     async def plan_seed(self, name: str, request: ReleaseRequest, copy: RestorePlan) -> RestorePlan:
         """Return where the leader's own request for a new clone would bring the data of a copy. Raises PlanError."""
@@ -329,6 +330,17 @@ async def _validate(name: str, request: ReleaseRequest) -> None:
             errors.append(f"service {job.name}: schedule {job.schedule!r} is no calendar event, or is over: {hint}")
     if errors:
         raise PlanError(*errors)
+
+
+async def _add_next_runs(plan: ReleasePlan) -> ReleasePlan:
+    """Return a plan that tells when each job that it changes runs next."""
+    deployment = Deployment.from_json(plan.release.description) if plan.changes else None
+    changed, details = {change.service for change in plan.changes}, {}
+    for job in (one for one in (deployment.services if deployment else ()) if one.schedule and one.name in changed):
+        if zone := schedules.find_zone(job):
+            moment = await calendar.find_next(schedules.write_event(job), time.time())
+            details[job.name] = f"next run {time_text(moment)}, by the clock of {zone}" if moment else "no next run"
+    return steps.add_details(plan, details)
 
 
 async def _isolate(request: ReleaseRequest, view: ClusterView) -> ReleaseRequest:

@@ -209,6 +209,7 @@ def cluster_machines(records: ClusterRecords, peers: Mapping[str, Peer]) -> tupl
             one.draining,
             subnets.get(one.id, ""),
             tuple(one.faults),
+            one.time_zone,
         )
         for one in machines
     )

@@ -24,7 +24,7 @@ from ...spec.project_files import ProjectFiles
 from ...spec.protection import BackupSettings, VerifySettings
 from ...spec.proxy import HTTP, HTTPS, Acme, Listen, Proxy
 from ...spec.replica import SECRET_PREFIX, PlacedFile
-from ...spec.service import Constraints, File, Health, Resources, Service
+from ...spec.service import Constraints, File, Health, Resources, Retries, Service
 from ..network import networks_of, uses_of
 from .names import PLAIN, Names
 
@@ -236,20 +236,21 @@ RULES: Mapping[type, Mapping[str, Rule]] = {
             "replicas is_global announce endpoint_mode internal etcd files schedule time_limit secret_environment"
             " external_volumes dump standby before_move health constraints resources after once parallel update_order"
             " concurrent_volumes overwrite_files pull restart_unhealthy restart start_timeout drain_timeout"
-            " stop_timeout wait_for_ports monitor namespaces project_files"
+            " stop_timeout wait_for_ports monitor namespaces project_files retries"
         ),
         # these are judged as part of Service.config
         **_allow("command ports environment environment_files volumes arguments compose_config"),
         # no request may have these
         **_allow(
             "placed_files namespace_unit joined_by adopted_hostnames affinity data unwritten_volumes separate_data"
-            " may_leave_data has_single_data standby_seconds pinned_image file_groups"
+            " may_leave_data has_single_data standby_seconds pinned_image file_groups time_zone"
         ),
         "name": _judge_name,
         "image": _judge_image,
         "networks": _judge_networks,
         "uses": _judge_uses,
     },
+    Retries: _allow("most window"),
     ContainerConfig: {
         **_allow(
             "cap_drop command cpu_period cpu_quota cpus cpuset cpuset_mems dns dns_opt dns_search domainname entrypoint"

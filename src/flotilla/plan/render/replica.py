@@ -16,7 +16,7 @@ from ...messages.image_names import is_kept_name
 from ...spec.protection import parse_duration
 from ...spec.replica import ReplicaSpec
 from ...spec.service import TIME_LIMIT, Service
-from .. import update_order
+from ..runs import Runs, decide
 from .files import ClusterFile
 from .stop_order import render_order
 from .unit_file import NO_START_LIMIT, Sections, own_section
@@ -86,8 +86,16 @@ def _metadata(service: Service) -> list[tuple[str, str]]:
     return [("MachineMetadata", text) for text in service.constraints.metadata]
 
 
-def _moves(service: Service) -> list[tuple[str, str]]:
-    return [("StartFirst", "true")] if update_order.starts_first_when_moved(service) else []
+def _moves(runs: Runs) -> list[tuple[str, str]]:
+    """Return the options that say whether a unit may run on two machines at once."""
+    if runs.is_fenced:
+        return [("OnPartition", "stop")]
+    return [("StartFirst", "true")] if runs.starts_first_when_moved else []
+
+
+def _retries(runs: Runs) -> list[tuple[str, str]]:
+    limits = {"Retries": runs.retries.most, "RetryWindowSec": runs.retries.window} if runs.retries else {}
+    return [(name, str(number)) for name, number in limits.items() if number]
 
 
 def _data(service: Service) -> list[tuple[str, str]]:
@@ -99,7 +107,7 @@ def _data(service: Service) -> list[tuple[str, str]]:
     return [*options, ("Sticky", "false" if service.may_leave_data else "true")]
 
 
-def _fleet(service: Service) -> list[tuple[str, str]]:
+def _fleet(service: Service, runs: Runs) -> list[tuple[str, str]]:
     """Return the options of the section [X-Fleet]."""
     constraints, resources = service.constraints, service.resources
     if service.is_global:
@@ -118,9 +126,7 @@ def _fleet(service: Service) -> list[tuple[str, str]]:
         options += [("Affinity", service.affinity)] if service.affinity and (service.replicas or 1) == 1 else []
         options += [("MaxPerMachine", str(constraints.max_per_machine))] if constraints.max_per_machine else []
         options += _data(service)
-        is_fenced = constraints.single or service.has_single_data or service.standby_seconds
-        options += [("OnPartition", "stop")] if is_fenced else []
-        options += _moves(service)
+        options += _moves(runs)
     options += [("MemoryReservation", resources.memory.upper().rstrip("B"))] if resources.memory else []
     options += [("CPUReservation", f"{resources.cpus:g}")] if resources.cpus is not None else []
     options.append(("RollingUpdate", str(service.parallel or 1)))
@@ -128,13 +134,12 @@ def _fleet(service: Service) -> list[tuple[str, str]]:
     return options if service.ends or service.joined_by else [*options, ("UpdateBy", "reload")]
 
 
-def _life(service: Service) -> list[tuple[str, str]]:
+def _life(service: Service, restart: str) -> list[tuple[str, str]]:
     """Return the options for the start's timeout, for exit codes that count as success, and for restarts.
 
     "docker stop" ends most programs with 143, and with 137 those that it has to kill. So ends one, too, that took more
     memory than it may have: that is no good end of what is not started again.
     """
-    restart = "no" if service.schedule else service.restart or ("no" if service.ends else "always")
     if restart == "no":
         good = [("SuccessExitStatus", "143")]
     elif restart == "on-failure" and not service.ends:
@@ -161,8 +166,8 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> Se
     copy = "" if service.alone else ", copy %i"
     spec_path = f"{FILES}/{build_spec_file(spec, application).name}"
     owner = [(option, service.namespace_unit) for option in ("PartOf", "After") if service.namespace_unit]
-    order = update_order.choose_order(service)
-    update = ("ExecReload", f"{PROGRAM} update %n {spec_path} {order} {start_timeout(service)}")
+    runs = decide(service)
+    update = ("ExecReload", f"{PROGRAM} update %n {spec_path} {runs.update_order} {start_timeout(service)}")
     marks = []
     if service.unwritten_volumes and not service.is_global and service.constraints.sticky is not False:
         marks.append(("DataIfWritten", " ".join(service.unwritten_volumes)))
@@ -170,6 +175,7 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> Se
     marks += [("Pinned", service.pinned_image)] if is_kept_name(service.pinned_image) else []
     marks += [] if service.restart_unhealthy else [("RestartUnhealthy", "false")]
     marks += [("Job", "true")] if service.ends else []
+    marks += _retries(runs)
     marks += [("Needs", " ".join(needed))] if needed else []
     marks += [("BeforeMove", json.dumps(service.before_move))] if service.before_move else []
     marks += [("File", path) for path in spec.cluster_files]  # fleetd brings a machine the files that a unit names
@@ -199,10 +205,10 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> Se
             ("ExecStopPost", f"{PROGRAM} kill %n"),
             # without its note a run counts as cut, which is a notice
             *([("ExecStopPost", f"-{PROGRAM} note-end %n")] if service.schedule else []),
-            *_life(service),
+            *_life(service, runs.restart),
             ("TimeoutStopSec", str(grace + 30)),
         ],
-        "X-Fleet": _fleet(service),
+        "X-Fleet": _fleet(service, runs),
         **own_section(application, name, ("Image", service.image), *marks),
     }
 
@@ -210,6 +216,5 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> Se
 def beside(service: Service) -> Sections:
     """Return the section that places a sidekick on the machine of its replica."""
     if not service.is_global:
-        fence = [option for option in _fleet(service) if option[0] == "OnPartition"] if service.schedule else []
-        return {"X-Fleet": [("MachineOf", service.unit("%i")), *_moves(service), *fence]}
+        return {"X-Fleet": [("MachineOf", service.unit("%i")), *_moves(decide(service))]}
     return {"X-Fleet": [("Global", "true"), *_metadata(service)]}

@@ -15,29 +15,19 @@ from ...spec import namespaces, order
 from ...spec.deployment import Deployment
 from ...spec.replica import PlacedFile
 from ...spec.service import Service
-from .. import project_files
+from .. import project_files, schedules
 from ..claims import compute_claims
 from ..data import share_metadata, with_data
 from . import files, floating, proxy
 from .replica import beside, render
 from .unit_file import Sections, list_options, own_section
 
-#: On a machine that calls its winter time like one of these zones, systemd finds no time in summer: see findings/.
-#: The time zone database has each as a link to the city.
-_ZONES = {"CET": "Europe/Brussels", "MET": "Europe/Brussels", "EET": "Europe/Athens", "WET": "Europe/Lisbon"}
-
-
-def name_zone(schedule: str) -> str:
-    """Return a calendar event with a zone such as CET by the name of its city."""
-    event, _space, zone = schedule.strip().rpartition(" ")
-    return f"{event} {_ZONES[zone.upper()]}" if event and zone.upper() in _ZONES else schedule
-
 
 def _sidekicks(service: Service) -> dict[str, Sections]:
     """Return the units that run beside each replica, by names with ``%i`` for its number."""
     if not service.schedule:
         return {}
-    timer = [("OnCalendar", name_zone(service.schedule)), ("AccuracySec", "1s")]
+    timer = [("OnCalendar", schedules.write_event(service)), ("AccuracySec", "1s")]
     return {f"{service.name}.timer": {"Unit": [("Description", f"Times of {service.name}")], "Timer": timer}}
 
 

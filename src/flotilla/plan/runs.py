@@ -1,15 +1,72 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Decides whether a replica's new container starts before its old one stops. Pure."""
+"""Decides how many containers of a service may run at once, and how often. Pure.
+
+:func:`decide` is the one place for that. The renderer writes its record into the service's units, and updates, moves,
+drains, failovers, backups and reboots go by those.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 
 from ..spec.replica import BY_PORTS, START_FIRST, STOP_FIRST
-from ..spec.service import Service
+from ..spec.service import Retries, Service
 from .claims import compute_claims
+
+
+@dataclass(frozen=True)
+class Runs:
+    """How many containers of one replica or job may run at once, and how often.
+
+    :ivar update_order: on its machine: START_FIRST, STOP_FIRST or BY_PORTS
+    :ivar pause: what a plan says if it stops before its update, or ""
+    :ivar starts_first_when_moved: whether it is up on its new machine before the old one stops it
+    :ivar is_fenced: whether a machine that is cut off stops it before another one may start it
+    :ivar restart: after which ends it runs again: always, on-failure or no
+    :ivar retries: the limit of that; None for none
+    """
+
+    update_order: str
+    pause: str
+    starts_first_when_moved: bool
+    is_fenced: bool
+    restart: str
+    retries: Retries | None
+
+
+def decide(service: Service) -> Runs:
+    """Return the record of a service that the planner has completed."""
+    order, is_fenced = _choose_order(service), _needs_fence(service)
+    restart = "no" if service.schedule else service.restart or ("no" if service.ends else "always")
+    return Runs(
+        update_order=order,
+        pause=_explain_pause(service, order),
+        starts_first_when_moved=not is_fenced and _may_overlap_when_moved(service),
+        is_fenced=is_fenced,
+        restart=restart,
+        retries=None if restart == "no" else service.retries,
+    )
+
+
+def _is_only_writer_on_server(service: Service) -> bool:
+    """Whether a replica writes to a volume that all machines reach, and that is not meant for several writers."""
+    return any(
+        (service.replicas or 1) == 1 or "%i" in mount.source
+        for mount in service.config.volumes
+        if not (mount.is_on_machine or mount.read_only or mount.source in service.concurrent_volumes)
+    )
+
+
+def _needs_fence(service: Service) -> bool:
+    """Whether a second container elsewhere would do harm. A fence also stops it while etcd has no quorum."""
+    if service.is_global:
+        return False
+    is_movable_job = service.ends and not (service.sticks or service.constraints.machine_id)
+    is_asked = service.constraints.single or service.has_single_data or service.standby_seconds
+    return bool(is_asked or is_movable_job or _is_only_writer_on_server(service))
 
 
 def _find_obstacle(service: Service) -> str:
@@ -31,7 +88,7 @@ def _may_be_singleton(service: Service) -> bool:
     return not has_ports and (service.replicas or 1) == 1
 
 
-def choose_order(service: Service) -> str:
+def _choose_order(service: Service) -> str:
     """Return the order in which a replica is updated on its machine: START_FIRST, STOP_FIRST or BY_PORTS."""
     if service.update_order:
         return service.update_order
@@ -40,8 +97,7 @@ def choose_order(service: Service) -> str:
     return BY_PORTS if _may_be_singleton(service) else START_FIRST
 
 
-def starts_first_when_moved(service: Service) -> bool:
-    """Whether a replica is up on its new machine before the old one stops it."""
+def _may_overlap_when_moved(service: Service) -> bool:
     if service.ends or service.constraints.single or service.namespaces or service.joined_by or service.data:
         return False
     held = compute_claims(service)
@@ -54,9 +110,7 @@ def _name_key(service: Service) -> str:
     return "deploy.update_config.order" if service.compose_config else "update_order"
 
 
-def explain_pause(service: Service) -> str:
-    """Return what a plan says of a service whose replicas stop before their update; "" if they do not."""
-    order = choose_order(service)
+def _explain_pause(service: Service, order: str) -> str:
     if order != STOP_FIRST:
         return "stops first if it listens on no port" if order == BY_PORTS else ""
     if service.update_order:
