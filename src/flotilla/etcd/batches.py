@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import logging
 from collections.abc import AsyncIterator, Sequence
+from contextlib import aclosing
 
 from . import messages as e
 from .client import Etcd, backoff
 from .messages import Json
 
-__all__ = ["follow", "write"]
+__all__ = ["await_change", "follow", "write"]
 
 log = logging.getLogger(__name__)
 
@@ -21,6 +22,13 @@ async def write(client: Etcd, operations: Sequence[Json]) -> None:
     """Any number of operations, in as many transactions as etcd wants for them."""
     for start in range(0, len(operations), e.MAX_TXN_OPS):
         await client.txn([], operations[start : start + e.MAX_TXN_OPS])
+
+
+async def await_change(client: Etcd, prefix: str, revision: int) -> None:
+    """Return when a key with the prefix has changed after a revision."""
+    async with aclosing(client.watch(prefix, revision + 1)) as batches:
+        while not await anext(batches):
+            pass
 
 
 async def follow(client: Etcd, prefix: str, revision: int) -> AsyncIterator[tuple[e.WatchEvent, ...]]:

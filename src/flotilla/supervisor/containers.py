@@ -21,6 +21,7 @@ from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..common.network import JOINING, STARTING, STOPPING, UNHEALTHY, NetworkService, NetworkSettings
 from ..runtime.docker_api import is_podman
+from ..runtime.tasks import wait_at_most
 from ..spec.container import ContainerConfig, Mount
 from . import host
 from .engine import Engine, Event, RefusalError
@@ -157,9 +158,8 @@ class Containers:
 
     async def await_change(self, unit: str, seconds: float | None = None) -> None:
         """Return when a container of a unit may have changed, or after so many seconds."""
-        with suppress(TimeoutError):  # the caller looks again either way
-            async with asyncio.timeout(seconds):
-                await self._changes.setdefault(unit, asyncio.Event()).wait()
+        # the caller looks again either way
+        await wait_at_most(seconds, self._changes.setdefault(unit, asyncio.Event()).wait())
 
     async def await_listing(self) -> None:
         """Return once it is known which containers there are. Raises OSError if the engine does not tell."""

@@ -46,6 +46,7 @@ from ..messages.machine_calls import decode_request
 from ..runtime.link import Link as StreamLink
 from ..runtime.link import MachineCall
 from ..runtime.sd_notify import notify
+from ..runtime.tasks import wait_at_most
 from ..spec.container import ContainerConfig
 from ..spec.replica import OneOff
 from ..store.files import Cipher, FileStore
@@ -98,10 +99,7 @@ _FIRST_PASSED_FD = 3
 
 
 async def _within(seconds: float, *works: Awaitable[object]) -> None:
-    # what takes longer goes on by itself
-    with suppress(TimeoutError):
-        async with asyncio.timeout(seconds):
-            await asyncio.gather(*works)
+    await wait_at_most(seconds, asyncio.gather(*works))  # what takes longer goes on by itself
 
 
 def _etcd_hosts(config: Config) -> tuple[str, ...]:

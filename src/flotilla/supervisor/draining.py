@@ -14,12 +14,11 @@ import asyncio
 import logging
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping
-from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
 
 from ..common.network import DRAIN_SECONDS, READY, DrainReport, Endpoint
-from ..runtime.tasks import cancel_and_wait
+from ..runtime.tasks import run_until_first, wait_at_most
 from .containers import Containers
 from .guests import Guests
 from .network import proxy
@@ -110,12 +109,7 @@ class Drains:
     async def leave(self, container: str) -> None:
         """Return when a container may get its stop signal."""
         if lease := self._containers.find_lease(container):
-            tasks = [asyncio.create_task(work) for work in (self._await_fence(lease), self._drain(lease))]
-            try:
-                done, _pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-                done.pop().result()
-            finally:
-                await cancel_and_wait(*tasks)
+            await run_until_first(self._await_fence(lease), self._drain(lease))
             self._containers.set_leaving(container)
 
     async def _await_fence(self, lease: Lease) -> None:
@@ -157,9 +151,7 @@ class Drains:
             if (left := begun + limit - time.monotonic()) <= 0:
                 log.warning("%s is stopped after %g s, and not all machines report it as idle", lease.unit, limit)
                 return
-            with suppress(TimeoutError):  # the loop looks at the clock
-                async with asyncio.timeout(left):
-                    await self._news.wait()
+            await wait_at_most(left, self._news.wait())  # the loop looks at the clock
 
     async def _report(self) -> None:
         if not self._registry.is_current.is_set():

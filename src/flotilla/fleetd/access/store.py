@@ -11,12 +11,13 @@ import hmac
 import logging
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import aclosing, contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import replace
 
 from ... import etcd as e
 from ...messages.access import AccessList, Key
 from ...messages.access_keys import name_key
+from ...runtime.tasks import wait_at_most
 from ...store.keys import Keys
 from ...store.model import RecordError, decode_record, encode_record
 
@@ -93,12 +94,6 @@ class AccessStore:
                 log.info("ending a request of the key %s, which is not valid or cannot be confirmed", key.name)
                 abort()
 
-    async def _await_change(self, revision: int) -> None:
-        with suppress(TimeoutError):  # the caller reads again
-            async with asyncio.timeout(RECHECK_SECONDS), aclosing(self._etcd.watch(self._key, revision + 1)) as batches:
-                while not await anext(batches):
-                    pass
-
     async def _keep_guard(self) -> None:
         confirmed = time.monotonic()
         await asyncio.sleep(RECHECK_SECONDS / 4)  # most requests have ended by then
@@ -109,7 +104,7 @@ class AccessStore:
                     access, revision = await self._read()
                 confirmed = time.monotonic()
                 self._abort_invalid(access, before)
-                await self._await_change(revision)
+                await wait_at_most(RECHECK_SECONDS, e.await_change(self._etcd, self._key, revision))
             except (e.EtcdError, RecordError, TimeoutError):
                 if time.monotonic() > confirmed + UNCONFIRMED_SECONDS:
                     self._abort_invalid(AccessList(), dict(self._open))

@@ -17,7 +17,7 @@ from aiohttp import hdrs, web
 
 from ...common.unit.name import quote
 from ...etcd import EtcdError, WatchEvent
-from ...runtime.tasks import cancel_and_wait
+from ...runtime.tasks import cancel_and_wait, run_until_first
 from ...store.model import RecordError
 from ...store.services import Announcement, AnnouncementError, ServiceRegistry, check
 from ..cluster.remote_exec import Answer
@@ -145,11 +145,7 @@ def announcements_line(announced: Iterable[Announcement], services: set[str]) ->
 
 async def _first_of(seconds: float, *events: asyncio.Event) -> None:
     """Wait until one of the events is set, or so long."""
-    waits = [asyncio.ensure_future(event.wait()) for event in events]
-    try:
-        await asyncio.wait(waits, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        await cancel_and_wait(*waits)
+    await run_until_first(*(event.wait() for event in events), seconds=seconds)
 
 
 class Streams:

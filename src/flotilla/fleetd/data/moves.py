@@ -13,7 +13,6 @@ A failover is a move that takes the standby copy, and one within a machine bring
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import math
 import secrets
@@ -211,12 +210,8 @@ class Move:
 
     async def _until_stopped(self) -> None:
         names = Users(self._leader.records).of(self._group())
-        try:
-            async with asyncio.timeout(STOP_SECONDS):
-                while self._running(names):
-                    await self._leader.changed_since(self._leader.revision)
-        except TimeoutError:
-            raise WorkError(f"{', '.join(self._running(names))} did not stop") from None
+        if not await self._worker.wait_until(lambda: not self._running(names), STOP_SECONDS):
+            raise WorkError(f"{', '.join(self._running(names))} did not stop")
 
     def _check_group(self) -> None:
         group, users = self._group(), Users(self._leader.records)

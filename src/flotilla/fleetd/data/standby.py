@@ -186,10 +186,12 @@ class Standbys:
 
     async def copy(self, application: str) -> bool:
         """Bring an application's standby copy up to date, or record why not. Returns whether it has not failed."""
-        await self._worker.wait_until(  # after that time the copy fails, and says why
-            lambda: not is_waiting_for_cleanup(*self._look(application), self._leader.records), CLEANUP_SECONDS
-        )
         users, own = self._look(application)
+        if is_waiting_for_cleanup(users, own, self._leader.records):
+            await self._worker.wait_until(  # after that time the copy fails, and says why
+                lambda: not is_waiting_for_cleanup(*self._look(application), self._leader.records), CLEANUP_SECONDS
+            )
+            users, own = self._look(application)
         if own is None:
             return True
         here, begun = self._worker.snapshot(own.machine, application), time.monotonic()

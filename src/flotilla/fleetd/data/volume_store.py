@@ -11,7 +11,7 @@ import logging
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
-from contextlib import aclosing, suppress
+from contextlib import suppress
 from dataclasses import replace
 
 from ... import etcd as e
@@ -322,15 +322,10 @@ class VolumeStore:
             except RefusedError as error:
                 refusals.append(error)
         if is_moving := any(one.volumes[0].move for one in here):
-            await self._await_change(prefix, listing.revision)
+            await e.await_change(self._etcd, prefix, listing.revision)
         elif refusals:
             raise refusals[0]
         return is_moving
-
-    async def _await_change(self, prefix: str, revision: int) -> None:
-        async with aclosing(self._etcd.watch(prefix, revision + 1)) as batches:
-            while not await anext(batches):
-                pass
 
     async def remove(self, machine: str, name: str) -> None:
         """Remove a volume with its record, or a standby copy. Of a folder, or a machine that is away, only the record.

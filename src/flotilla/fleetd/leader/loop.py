@@ -17,7 +17,6 @@ import math
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
@@ -25,6 +24,7 @@ from ... import etcd as e
 from ...common.unit.file import requirements
 from ...runtime.clock import now
 from ...runtime.state_files import StateFiles
+from ...runtime.tasks import wait_at_most
 from ...store.keys import Keys
 from ...store.model import Target
 from ...store.presence import Lease, LeaseLost, Presence
@@ -316,11 +316,7 @@ class LeaderLoop:
             await self._changed.wait()
             left = rest - time.monotonic()
             pause = next_pause(pause, left)
-            # Not wait_for: before Python 3.12 it swallows a cancellation in the moment in which the wait is over, and
-            # machines go and come in the very moment in which a fleetd ends.
-            with suppress(TimeoutError):
-                async with asyncio.timeout(max(GATHER, left)):
-                    await self._replan_now.wait()
+            await wait_at_most(max(GATHER, left), self._replan_now.wait())
             await asyncio.sleep(max(GATHER if self._replan_now.is_set() else 0, soonest - time.monotonic()))
             self._replan_now.clear()
             self._changed.clear()

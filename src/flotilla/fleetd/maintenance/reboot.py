@@ -10,7 +10,6 @@ keeps it, so that no other one follows. All progress is in etcd: a fleetd that s
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import datetime
 import logging
 import random
@@ -24,6 +23,7 @@ from ... import etcd as e
 from ...common.config import Window
 from ...runtime.clock import now
 from ...runtime.state_files import StateFiles
+from ...runtime.tasks import wait_at_most
 from ...store.keys import Keys
 from ...store.model import Machine, RecordError, decode_machine, decode_volume
 from ..host.systemd import Systemd, SystemdError
@@ -170,9 +170,7 @@ class Rebooter:
         if self.updates is None:
             await asyncio.sleep(seconds)
             return
-        with contextlib.suppress(TimeoutError):  # Zincati has not asked
-            async with asyncio.timeout(seconds):
-                await self.updates.asked.wait()
+        await wait_at_most(seconds, self.updates.asked.wait())  # Zincati may not ask
         self.updates.asked.clear()
 
     async def _reboot(self) -> None:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Collection, Iterable, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -19,6 +18,7 @@ from ...common.unit.actions import Observation, StepWait, WantedUnit, plan_actio
 from ...messages.protection import Operation, Protection
 from ...messages.releases import JOB_FINISH_SECONDS, Release
 from ...messages.service_names import name_replica
+from ...runtime.tasks import wait_at_most
 from ...spec import order
 from ...spec.deployment import Deployment
 from ...store.model import INACTIVE, LAUNCHED, LOADED, JobState, Unit, encode_unit
@@ -239,9 +239,8 @@ class Run:
             partial(name_replica, self.deployment.name),
         )
         while not (failure := wait.update(self._observe(names, ended), time.monotonic())) and wait.pending:
-            with suppress(TimeoutError):  # the wait looks at the clock
-                async with asyncio.timeout(wait.wake_at - time.monotonic()):
-                    await leader.changed_since(leader.revision)
+            # the wait looks at the clock
+            await wait_at_most(wait.wake_at - time.monotonic(), leader.changed_since(leader.revision))
             await asyncio.sleep(0.02)  # changes that come together are judged together
         return with_names(self.records, failure.text) if failure else ""
 

@@ -15,6 +15,7 @@ from typing import NamedTuple
 from ...common.layout import installed
 from ...messages import stream_calls as calls
 from ...runtime.link import Channel, pass_input, run_beside, send_output
+from ...runtime.tasks import cancel_and_wait
 
 
 class Process(NamedTuple):
@@ -70,8 +71,7 @@ async def run_node(channel: Channel, arguments: Sequence[str], first_input: byte
                 await send_output(channel, calls.OUTPUT, process.output.read)
                 await errors
             finally:
-                errors.cancel()
-                await asyncio.gather(errors, return_exceptions=True)
+                await cancel_and_wait(errors)
             return await process.wait()
 
         try:

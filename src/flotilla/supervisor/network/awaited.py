@@ -16,7 +16,7 @@ import logging
 import math
 import time
 from collections.abc import Callable, Iterable
-from contextlib import aclosing, suppress
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -25,7 +25,7 @@ from ...common import codec
 from ...common.atomic_file import write_atomic
 from ...common.network import AWAIT_SECONDS, READY, AwaitedReplica, Endpoints
 from ...common.unit.records import KEPT, lacks_place
-from ...runtime.tasks import cancel_and_wait
+from ...runtime.tasks import run_until_first
 from ...store.model import (
     LAUNCHED,
     LOADED,
@@ -201,16 +201,6 @@ class AwaitedReplicas:
         return replace(found, machine=machine, state=decode_state(kv.key, machine, name, kv.value) if kv else None)
 
     async def _await_change(self, name: str, found: Placement) -> None:
-        async def watch(key: str) -> None:
-            async with aclosing(self._registry.etcd().watch(key, found.revision + 1)) as batches:
-                while not await anext(batches):
-                    pass
-
         keys = self._registry.keys
         watched = (keys.unit(name), keys.target(name), keys.state(found.machine, name))
-        tasks = [asyncio.create_task(watch(key)) for key in watched]
-        try:
-            done, _pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-            done.pop().result()
-        finally:
-            await cancel_and_wait(*tasks)
+        await run_until_first(*(e.await_change(self._registry.etcd(), key, found.revision) for key in watched))

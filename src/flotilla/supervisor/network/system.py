@@ -15,6 +15,8 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any, TypeVar
 
+from ...runtime.tasks import wait_at_most
+
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
@@ -142,9 +144,7 @@ class Job:
             delay = min(2 * delay, RETRY_MOST) if self.error else RETRY_FIRST
             # on a busy machine more changes come together
             pause = max(min(time.monotonic() - begun, 0.2), self._due - BURST * self._interval - time.monotonic())
-            with suppress(TimeoutError):  # the pause is over
-                async with asyncio.timeout(pause):
-                    await self._urgent.wait()
+            await wait_at_most(pause, self._urgent.wait())
 
     async def _attempt(self) -> None:
         before = self.error
