@@ -12,7 +12,6 @@ import re
 import typing as t
 from dataclasses import dataclass
 
-from ..module_utils._fleet.client import describe_machine
 from ..module_utils._http_errors import printable
 from ..plugin_utils._application import ClusterAction, Values
 
@@ -130,8 +129,8 @@ class ActionModule(ClusterAction):
         wanted = after(machine, todo)
         result: dict[str, t.Any] = {
             "changed": todo.changes,
-            "machine": describe_machine(wanted),
-            "diff": {"before": describe_machine(machine), "after": describe_machine(wanted)},
+            "machine": wanted.describe(),
+            "diff": {"before": machine.describe(), "after": wanted.describe()},
             "homeless": {},
         }
         if self._task.check_mode:

@@ -76,7 +76,7 @@ from contextlib import closing
 
 from ansible.module_utils.basic import AnsibleModule
 
-from ..module_utils._fleet.client import FLEET_ARGUMENTS, RETRY_ARGUMENTS, describe_machine, fleet_client
+from ..module_utils._fleet.client import FLEET_ARGUMENTS, RETRY_ARGUMENTS, fleet_client
 from ..module_utils._http import answer
 
 
@@ -84,7 +84,7 @@ def read_machines(params: dict[str, t.Any]) -> list[dict[str, t.Any]]:
     """Return the machines as RETURN describes them."""
     with closing(fleet_client(params, params["timeout"])) as client:
         machines = client.machines()
-    return [describe_machine(machine) for machine in machines]
+    return [machine.describe() for machine in machines]
 
 
 def main() -> None:

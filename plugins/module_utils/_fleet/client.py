@@ -16,7 +16,7 @@ from urllib.parse import urlencode
 
 from .._common import protocol
 from .._common.unit.api import NOT_THERE, PREFIX, FleetApi, error_message, path_part
-from .._common.unit.records import Machine, Unit, UnitState
+from .._common.unit.records import Unit, UnitState
 from .._http import HttpClient, Reply, Tls, base_url, check_seconds
 from .._http_errors import ClusterError, HttpError, printable
 from .._pki.directory import PKI_DIRECTORY
@@ -138,12 +138,6 @@ def _refusal(reply: Reply, message: str) -> ClusterError:
     }.get(reply.status, "check that endpoint is fleet's API of version 1")
     words = printable(message, 500) or "no reason"
     return ClusterError(f"{reply.asked}: fleet answered {words} (status {reply.status}); {fix}")
-
-
-def describe_machine(machine: Machine) -> dict[str, t.Any]:
-    """A machine the way modules return it."""
-    plain = {"metadata": dict(machine.metadata), "warnings": list(machine.warnings), "faults": dict(machine.faults)}
-    return {**machine._asdict(), **plain}
 
 
 def fleet_client(params: t.Mapping[str, t.Any], timeout: float | None = None) -> FleetClient:

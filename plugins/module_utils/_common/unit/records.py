@@ -135,6 +135,11 @@ class Machine(NamedTuple):
         """Whether this is its name, with or without the domain, its address, or how its id begins."""
         return self.id.startswith(text) or text in (self.name, self.name.partition(".")[0], self.primary_ip)
 
+    def describe(self) -> dict[str, object]:
+        """Return it as modules do."""
+        plain = {"metadata": dict(self.metadata), "warnings": list(self.warnings), "faults": dict(self.faults)}
+        return {**self._asdict(), **plain}
+
 
 def choose_machine(machines: Sequence[Machine], wanted: str, error: type[Exception]) -> Machine:
     """Return the machine that is called so, by its name, its address or how its id begins.
