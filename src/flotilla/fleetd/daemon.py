@@ -54,7 +54,7 @@ from .cluster.remote_exec import Executor
 from .data.status import list_data_notices
 from .data.upkeep import VolumeUpkeep
 from .exported_metrics import metrics_of
-from .host import supervisor_client
+from .host import calendar, supervisor_client
 from .host.systemd import ActiveState, Ended, Systemd, SystemdError
 from .leader.alarms import Sender
 from .leader.loop import LeaderLoop
@@ -252,6 +252,7 @@ class Daemon:
             memory=os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"),
             cpus=float(os.cpu_count() or 1),
             booted=booted(),
+            time_zone=calendar.read_zone(),
             name=socket.gethostname(),
             stream_certificate=identity.certificate,
             api_address=name_api_address(config, address),
@@ -350,9 +351,11 @@ class Daemon:
         self.presence.tell_recovering(health.recovering)
         self.presence.tell_written(health.written)
         self.presence.tell_floating(health.floating)
+        self.presence.tell_time_zone(calendar.read_zone())  # nothing signals a change, and this call recurs
         self.executor.faults = {kind: text for kind, text in health.faults.items() if kind not in health.recovering}
         self._unhealthy = (*health.unhealthy, *health.paused)
         self.agent.stops.note_faults(bool(self.executor.faults))
+        self.agent.attempts.note_faults(bool(self.executor.faults))
         self.agent.failures.on_unhealthy(health.unhealthy)
 
     def _on_systemd_lost(self) -> None:
