@@ -49,7 +49,8 @@ def test_why_a_unit_is_where_it_is(monkeypatch: pytest.MonkeyPatch) -> None:
         "u.service is on core-01.",
         "It needs a machine with disk=ssd and it may not be beside db*. By themselves 1 of 2 machines will do.",
         "Why it is not where it was before: leaves machine core-02, which is being drained.",
-        "On core-01: systemd says active/running since 1970-01-02 00:00:00; systemd has restarted it 2 times, as it had"
+        "On core-01: systemd says active/running since 1970-01-02 00:00:00 UTC; systemd has restarted it 2 times,"
+        " as it had"
         " ended.",
     ]
 

@@ -369,10 +369,9 @@ def fleetctl(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> Callable[...,
     return run
 
 
-def test_fleetctl_lists_notices(fleetctl: Callable[..., tuple[int, str, str]], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("TZ", "UTC")
+def test_fleetctl_lists_notices(fleetctl: Callable[..., tuple[int, str, str]]) -> None:
     one = n.Notice("unit", "u", "unit u has failed", since=86400)
-    assert fleetctl((one,), "notices") == (1, "SINCE\t\t\tNOTICE\n1970-01-02 00:00\tunit u has failed\n", "")
+    assert fleetctl((one,), "notices") == (1, "SINCE\t\t\tNOTICE\n1970-01-02 00:00:00 UTC\tunit u has failed\n", "")
     assert fleetctl((one,), "notices", "--no-legend", "--fields=kind,notice") == (1, "unit\tunit u has failed\n", "")
     assert fleetctl((), "notices") == (0, "", "")
     assert fleetctl((), "notices", "--format=json") == (0, "[]\n", "")

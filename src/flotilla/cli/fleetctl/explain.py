@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
@@ -16,6 +15,7 @@ from ...common.unit.progress import DONE, WAITING, Goal, progress
 from ...common.unit.records import Machine, Unit, UnitState
 from ...fleetd.leader.host import Host
 from ...messages.errors import CtlError, UsageError
+from ...messages.verdict import time_text
 from ...store import model
 from .remote import find
 
@@ -86,7 +86,7 @@ def _fared(unit: Unit, state: UnitState, figures: Figures) -> Iterator[str]:
     step = progress(Goal(unit.name, unit.desired_state), unit._replace(machine_id=state.machine_id), [state])
     since = ""
     if state.active == "active" and "since" in figures:
-        since = time.strftime(" since %Y-%m-%d %H:%M:%S", time.localtime(figures["since"]))
+        since = f" since {time_text(figures['since'])}"
     yield f"systemd says {state.active}/{state.sub}{since}"
     if state.error:
         yield f"{'it says' if step.kind == DONE else 'the machine cannot do what is wanted'}: {state.error}"

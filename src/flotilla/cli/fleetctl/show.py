@@ -9,7 +9,6 @@ Each list is a function that reads the records anew and one that makes them text
 from __future__ import annotations
 
 import sys
-import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from operator import attrgetter, itemgetter
@@ -19,6 +18,7 @@ from ...client.api import place_of
 from ...client.session import Session, err, mangle, short_id
 from ...common.unit.records import Machine, Unit, UnitState
 from ...messages.errors import CtlError
+from ...messages.verdict import time_text
 from .names import find_units, listed
 from .table import Column, Columns, fields_of, plain, to_text
 
@@ -64,9 +64,7 @@ def _point_to_notices(session: Session) -> None:
 def notices(session: Session, _arguments: list[str]) -> int:
     """Ends with 1 when something needs attention, for those who watch the cluster."""
     columns: Columns = {
-        "since": Column(
-            lambda n, _full: time.strftime("%Y-%m-%d %H:%M", time.localtime(n["since"])), itemgetter("since")
-        ),
+        "since": Column(lambda n, _full: time_text(n["since"]), itemgetter("since")),
         "notice": plain(itemgetter("text")),
         "kind": plain(itemgetter("kind")),
     }

@@ -20,6 +20,7 @@ from ...client.session import err, out
 from ...messages.access import ALL, DEPLOY, AccessChange, AccessList, Key, Limits
 from ...messages.access_keys import read_key
 from ...messages.errors import CtlError, UsageError
+from ...messages.verdict import time_text
 from ...plan.access.grants import explain_grant
 from ...plan.access.limits import describe_limits, parse_limits
 from ...spec.protection import parse_duration
@@ -141,7 +142,7 @@ def audit_command(context: Context) -> int:
     entries = context.cluster.read_audit({**query, "application": context.name} if context.given_name else query)
     rows = [
         [
-            time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(one.time)),
+            time_text(one.time),
             *(one.who, one.address, one.application, one.action, one.result),
             ": ".join(filter(None, (one.detail, one.error))),
         ]

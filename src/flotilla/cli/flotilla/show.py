@@ -37,8 +37,8 @@ def format_rows(rows: Sequence[Sequence[object]]) -> str:
 
 
 def format_minute(moment: float) -> str:
-    """Return seconds since the epoch in the local time zone; "" for 0."""
-    return time.strftime("%Y-%m-%d %H:%M", time.localtime(moment)) if moment else ""
+    """Return seconds since the epoch as a minute in UTC, in which fleetd's own sentences are too; "" for 0."""
+    return time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(moment)) if moment else ""
 
 
 def _fetch(context: Context, kind: type[T], path: str, query: Sequence[tuple[str, str]] = ()) -> T:

@@ -36,7 +36,7 @@ from ...messages.volumes import (
 from ..fleetctl.table import to_json
 from .context import Context, confirm
 from .replicas import await_goals
-from .show import print_records
+from .show import format_minute, print_records
 
 
 def chosen(context: Context, statuses: Sequence[VolumeStatus], name: str, machine: str) -> VolumeStatus:
@@ -81,7 +81,7 @@ def _describe_size(status: VolumeStatus) -> str:
 
 def _describe_verdict(verdict: Verdict) -> str:
     if verdict.is_proved:
-        return time_text(verdict.time)[:16]
+        return format_minute(verdict.time)
     return "starts, data not checked" if verdict.time and not verdict.has_failed else verdict.finding
 
 
