@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import datetime
 import typing as t
 
 from ..plugin_utils._application import ApplicationAction, Values, describe_release
@@ -21,9 +22,9 @@ def _read_change(asked: Values) -> SecretChange:
     values = asked["values"]
     # no error may show a value, so Ansible does not check them
     if not isinstance(values, t.Mapping) or any(
-        isinstance(one, (int, float, list, dict, type(None))) for one in values.values()
+        isinstance(one, (int, float, datetime.date, bytes, list, dict, type(None))) for one in values.values()
     ):
-        raise CtlError("values must map names to texts: put numbers and words such as true in quotes")
+        raise CtlError("values must map names to texts: put numbers, dates and words such as true in quotes")
     return SecretChange(
         {str(name): str(value) for name, value in values.items()}, tuple(asked["generate"]), tuple(asked["absent"])
     )

@@ -13,7 +13,9 @@ from dataclasses import replace
 from ..messages.image_names import format_build_tag
 from ..spec.deployment import Build
 from . import context, options
+from .install import ComposeError
 from .keys import BUILD_IGNORED, BUILD_OPTIONS, BUILD_REFUSED
+from .limits import read_file
 from .report import Model, Project, Report
 
 _REMOTE = re.compile(r"[\w+-]+://|git@")
@@ -118,8 +120,9 @@ def _read_secrets(given: Model, project: Project, report: Report) -> dict[str, s
         definition, name = project.model["secrets"][source], entry.get("target") or source
         if path := definition.get("file"):
             try:
-                with open(project.path(path), "rb") as file:
-                    secrets[name] = file.read().decode("utf-8", "surrogateescape")
+                secrets[name] = read_file(project.path(path)).decode("utf-8", "surrogateescape")
+            except ComposeError as error:
+                report.refuse(f"secrets.{source}", str(error))
             except OSError as error:
                 report.refuse(f"secrets.{source}", f"{path}: {error.strerror}")
         elif definition.get("environment") in project.variables:

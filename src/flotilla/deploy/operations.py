@@ -13,7 +13,7 @@ from ..messages.errors import CtlError, RejectedError
 from ..messages.machine_calls import ListResources
 from ..messages.machine_requests import MachineRequest
 from ..messages.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState
-from ..messages.secrets import SecretChange, SecretList
+from ..messages.secrets import SecretChange, SecretList, is_utf8
 from ..plan.release import ReleasePlan
 from ..plan.rollback import warn_of_migrations
 from ..spec.deployment import Deployment
@@ -87,6 +87,9 @@ def change_secrets(
 
     Returns the secrets, and the outcome of that release if one was due.
     """
+    if names := [name for name, value in change.values.items() if not is_utf8(value)]:
+        hint = "save the file that it comes from as UTF-8, or encode it with base64"
+        raise RefusedError(f"the value of {name} is not UTF-8 text: {hint}" for name in names)
     state = cluster.state(application)
     check_unlocked(state.application)
     try:

@@ -14,8 +14,15 @@ from ..common import codec
 SECRET_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]{0,127}")
 #: Bytes of one value.
 VALUE_MAX = 16_000
+#: Names in one change.
+NAMES_MAX = 1000
 # only letters and digits, which no shell, URL or format changes
 _PLACEHOLDER = re.compile("flotillasecret((?:[2-7][0-9a-f])+)x")
+
+
+def is_utf8(text: str) -> bool:
+    """Return whether a text has none of the surrogates that stand for bytes of another encoding."""
+    return not re.search("[\ud800-\udfff]", text)
 
 
 def make_placeholder(name: str) -> str:

@@ -15,6 +15,10 @@ from .deployment import Deployment
 
 #: Bytes of a request as JSON, with the contents of all files.
 REQUEST_MAX = 64 * 2**20
+#: Its texts, commas and opening brackets. Each may take a hundred times its size in memory once it is decoded.
+REQUEST_TOKENS_MAX = 1_000_000
+#: Items of one of its lists.
+REQUEST_LIST_MAX = 20_000
 
 
 @dataclass(frozen=True)

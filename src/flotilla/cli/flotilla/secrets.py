@@ -9,7 +9,6 @@ import getpass
 import re
 import sys
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import asdict
 
 from ...client.session import err, out
@@ -20,24 +19,37 @@ from ...compose.source import Source
 from ...deploy import operations
 from ...deploy.apply import Options
 from ...messages.errors import CtlError, UsageError
-from ...messages.secrets import SECRET_NAME, SecretChange
+from ...messages.secrets import SECRET_NAME, VALUE_MAX, SecretChange, is_utf8
 from ...plan.secrets import explain_generated_backup_password
 from .context import Context, confirm
 from .progress import Progress
 from .releases import describe_outcome, read_options
 from .show import format_minute, print_records
 
+_INPUT_MAX = VALUE_MAX + len("\ufeff\r\n".encode())
+
+
+def parse_input(content: bytes) -> str:
+    """Return the value in a file: a single line without its end, or several as they are. Raises CtlError."""
+    text = content.decode("utf-8-sig", "surrogateescape")
+    value = text if "\n" in (line := text.rstrip("\r\n")) else line
+    if len(content) > _INPUT_MAX:
+        raise CtlError(f"the input has more than {VALUE_MAX} bytes: give a larger file as a secret's 'file:'")
+    if not is_utf8(value):
+        raise CtlError("the input is not UTF-8 text: save it as UTF-8, or encode it with base64")
+    return value
+
 
 def _read_hidden(prompt: str) -> str:
-    """Return what is typed unseen, or else all of the input without the end of its last line."""
-    if sys.stdin.isatty():
-        with suppress(EOFError):  # an empty value is refused
-            return getpass.getpass(f"{prompt}: ")
-        return ""
+    """Return what is typed unseen, or else the value in the input."""
+    if not sys.stdin.isatty():
+        return parse_input(sys.stdin.buffer.read(_INPUT_MAX + 1))
     try:
-        return sys.stdin.buffer.read().decode().removesuffix("\n").removesuffix("\r")
+        return getpass.getpass(f"{prompt}: ")
+    except EOFError:  # an empty value is refused
+        return ""
     except UnicodeDecodeError:
-        raise CtlError("the input is not UTF-8 text: encode it with base64") from None
+        raise CtlError("the terminal has not sent UTF-8 text: set it to UTF-8") from None
 
 
 def _read_project(context: Context, names: Sequence[str]) -> tuple[Source, dict[str, str]]:
@@ -92,8 +104,6 @@ def _read_change(context: Context) -> SecretChange:
 
 def set_command(context: Context) -> int:
     change, options = _read_change(context), read_options(context)
-    if not all(one.encode(errors="replace").decode() == one for one in change.values.values()):
-        raise CtlError("a value is not UTF-8 text: encode it with base64")
     after, outcome = operations.change_secrets(
         context.cluster, context.name, change, options, Progress(context.name, options)
     )
@@ -133,7 +143,7 @@ def rm_command(context: Context) -> int:
 
 
 def export_command(context: Context) -> int:
-    passphrase = _read_hidden("Passphrase for the export")
+    passphrase = _read_hidden("Passphrase for the export").rstrip("\r\n")
     if sys.stdin.isatty() and passphrase != _read_hidden("Once more"):
         raise CtlError("The two passphrases differ.")
     sys.stdout.write(context.cluster.export_secrets(context.name, passphrase))

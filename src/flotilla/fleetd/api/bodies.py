@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from itertools import islice
 from typing import Any, TypeVar
 
 from aiohttp import web
@@ -17,11 +19,13 @@ from aiohttp import web
 from ...common import codec, protocol
 from ...common.unit.name import is_machine_id, quote
 from ...messages.volumes import VOLUME_NAME
+from ...spec.request import REQUEST_LIST_MAX, REQUEST_TOKENS_MAX
 from .answers import ApiError, json_answer
 from .handlers import BODY_TIMEOUT, read_body
 from .requests import check_content_type
 
 T = TypeVar("T")
+_TOKEN = re.compile(rb'"[^"]*"|[,[{]')
 
 
 def record_answer(record: object) -> web.Response:
@@ -64,6 +68,23 @@ async def _read_chunk(request: web.Request) -> bytes:
         return await request.content.readany()
 
 
+def _check_lists(mapping: dict[str, Any]) -> dict[str, Any]:
+    for key, value in mapping.items():
+        if isinstance(value, list) and len(value) > REQUEST_LIST_MAX:
+            raise ApiError(413, f"{quote(key[:60])} has more than {REQUEST_LIST_MAX} items: split the application")
+    return mapping
+
+
+def parse_large_json(body: bytes | bytearray) -> Any:
+    """Return the data of a large body. Raises ApiError past a limit, and what ``json.loads`` raises."""
+    tokens = _TOKEN.finditer(body.replace(b"\\\\", b"").replace(b'\\"', b""))
+    if next(islice(tokens, REQUEST_TOKENS_MAX, None), None):
+        hint = "put folders with many files into an image or a volume"
+        raise ApiError(413, f"the body has more than {REQUEST_TOKENS_MAX} texts, commas and brackets: {hint}")
+    del tokens  # it holds a copy of the body
+    return json.loads(body, object_hook=_check_lists)
+
+
 async def read_large_record(request: web.Request, kind: type[T], limit: int) -> T:
     """Return the dataclass in a body of up to ``limit`` bytes, which may take long on a slow line. Raises ApiError."""
     check_content_type(request)
@@ -76,7 +97,7 @@ async def read_large_record(request: web.Request, kind: type[T], limit: int) -> 
     except TimeoutError:
         raise ApiError(408, f"the body has stopped arriving for {BODY_TIMEOUT:g} s") from None
     with _refuse_undecodable(request):
-        return await asyncio.to_thread(lambda: codec.decode(kind, json.loads(body), is_exact=True))
+        return await asyncio.to_thread(lambda: codec.decode(kind, parse_large_json(body), is_exact=True))
 
 
 def check_volume(machine: str, name: str) -> None:

@@ -24,9 +24,10 @@ from ...common.unit.name import quote
 from ...messages.data_calls import ListBackups
 from ...messages.machine_requests import MachineRequest
 from ...messages.releases import ClusterState, Release
-from ...messages.secrets import SecretChange, SecretExport, SecretList
+from ...messages.secrets import NAMES_MAX, SecretChange, SecretExport, SecretList
 from ...plan.access.grants import is_granted
 from ...plan.errors import PlanError
+from ...plan.secret_values import accept_values
 from ...plan.secrets import Secrets, apply_change, keep_previous
 from ...spec import secret_uses
 from ...spec.deployment import Deployment
@@ -102,6 +103,8 @@ class SecretHandlers:
         name, change = read_name(request), await record_body(request, SecretChange)
         if not change.author.isprintable() or len(change.author) > 256:
             raise ApiError(400, "author is not one line of at most 256 characters")
+        if (count := len(change.set_names) + len(change.remove)) > NAMES_MAX:
+            raise ApiError(400, f"{count} secrets are named: give at most {NAMES_MAX} at a time")
         state, entry = await self._applications.store.state(name), CONNECTION.get().entry
         change = replace(change, author=get_client().sign(change.author))
         entry.action, entry.is_change = "secret", not change.dry_run
@@ -127,6 +130,7 @@ class SecretHandlers:
         deployment = Deployment.from_json(state.release.description) if change.generate else None
         variables = [await self._store.read_variables(one) for one in (deployment.services if deployment else ())]
         used = {name: some for name, some in users.items() if some}
+        change = replace(change, values=accept_values(change.values, known.values))
         after = apply_change(known, change, used, set().union(*variables), int(time.time()), _generate)
         of_backup = state.release.secrets.get(secret_uses.BACKUP, {})
         if not change.dry_run and any(known.values.get(name) != after.values.get(name) for name in of_backup):
