@@ -13,7 +13,7 @@ from __future__ import annotations
 import hashlib
 import json
 import logging
-from collections.abc import Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeVar
@@ -330,6 +330,29 @@ def _job(key: str, record: dict[str, Any], name: str, allowed: tuple[JobState, .
     raise RecordError(f"field {name} of etcd key {key} is {value!r}, not one of {', '.join(allowed)}")
 
 
+#: By the type of a field. Unlike ``codec``, they take a missing field for an empty one, and refuse negative numbers.
+_READERS: dict[object, Callable[[str, dict[str, Any], str], object]] = {
+    str: _text,
+    float: _number,
+    int: lambda key, record, name: int(_number(key, record, name)),
+    bool: lambda _key, record, name: record.get(name) is True,
+    tuple[str, ...]: _list,
+    dict[str, str]: _texts,
+}
+
+
+def _read_fields(kind: type[T], key: str, record: dict[str, Any], /, **given: object) -> T:
+    """Return a dataclass with the ``given`` fields, and with all others as a record has them."""
+    stored = ((name, of_type) for name, of_type in codec.annotations_of(kind).items() if name not in given)
+    return kind(**given, **{name: _READERS[of_type](key, record, name) for name, of_type in stored})
+
+
+def _dump_fields(record: object, always: Collection[str], without: Collection[str] = ()) -> str:
+    """Return the JSON text of a dataclass. An empty field is left out, unless it is one of ``always``."""
+    fields = {name: getattr(record, name) for name in codec.annotations_of(type(record)) if name not in without}
+    return _dump({name: fields[name] for name in always}, **fields)
+
+
 @lru_cache(4096)
 def _shared(options: tuple[UnitOption, ...]) -> tuple[UnitOption, ...]:
     """The same object for equal options: a unit, its assignments and other instances of its template hold one."""
@@ -445,14 +468,11 @@ def encode_target(target: Target, epoch: int = 0) -> str:
 
 def decode_target(key: str, text: bytes | str) -> Target:
     record = _load(key, text)
-    done = int(_number(key, record, "done"))
-    names = ("machine", "reason", "leaves", "data", "moved", "exited", "failed_with")
-    texts = {name: _text(key, record, name) for name in names}
-    if texts["exited"].startswith("failed "):  # earlier records have both ends in one field
-        texts |= {"exited": "", "failed_with": texts["exited"].removeprefix("failed ")}
     failed = Failed(_list(key, record, "failed_on"), int(_number(key, record, "failed_revision")))
-    exited_on, given_up_on = _texts(key, record, "exited_on"), _texts(key, record, "given_up_on")
-    return Target(**texts, done=done, failed=failed, exited_on=exited_on, given_up_on=given_up_on)
+    target = _read_fields(Target, key, record, failed=failed)
+    if target.exited.startswith("failed "):  # earlier records have both ends in one field
+        return replace(target, exited="", failed_with=target.exited.removeprefix("failed "))
+    return target
 
 
 def _encode_volume(volume: Volume) -> str:
@@ -504,46 +524,12 @@ def decode_volume(key: str, machine: str, name: str, text: bytes | str) -> Volum
 
 
 def encode_state(state: UnitState) -> str:
-    return _dump(
-        {"active": state.active, "hash": state.hash, "job": state.job, "load": state.load, "sub": state.sub},
-        done=state.done,
-        error=state.error,
-        digest=state.digest,
-        given_up=state.given_up,
-        unhealthy=state.unhealthy,
-        keeps_failing=state.keeps_failing,
-        was_stable=state.was_stable,
-        last_error=state.last_error,
-        crashes=state.crashes,
-        error_revision=state.error_revision,
-        updating=state.updating,
-        excused=state.excused,
-    )
+    return _dump_fields(state, ("active", "hash", "job", "load", "sub"), without=("name", "machine"))
 
 
 def decode_state(key: str, machine: str, name: str, text: bytes | str) -> UnitState:
     record = _load(key, text)
-    return UnitState(
-        name,
-        machine,
-        hash=_text(key, record, "hash"),
-        load=_text(key, record, "load"),
-        active=_text(key, record, "active"),
-        sub=_text(key, record, "sub"),
-        job=_job(key, record, "job", JOB_STATES),
-        done=int(_number(key, record, "done")),
-        error=_text(key, record, "error"),
-        digest=_text(key, record, "digest"),
-        given_up=record.get("given_up") is True,
-        unhealthy=record.get("unhealthy") is True,
-        keeps_failing=record.get("keeps_failing") is True,
-        was_stable=record.get("was_stable") is True,
-        last_error=_text(key, record, "last_error"),
-        crashes=int(_number(key, record, "crashes")),
-        error_revision=int(_number(key, record, "error_revision")),
-        updating=record.get("updating") is True,
-        excused=record.get("excused") is True,
-    )
+    return _read_fields(UnitState, key, record, name=name, machine=machine, job=_job(key, record, "job", JOB_STATES))
 
 
 def decode_places(key: str, text: bytes | str) -> dict[str, str]:
@@ -563,35 +549,8 @@ def decode_etcd_members(key: str, text: bytes | str) -> dict[str, bool]:
 
 
 def encode_machine(machine: Machine) -> str:
-    always = ("boot_id", "cpus", "id", "ip", "memory", "metadata", "nonce", "protocol", "version")
-    if_any = ["booted", "certificates_end", "name", "podman", "faults", "recovering", "warnings", "written", "floating"]
-    if_any += ["stream_certificate", "api_address", "draining", "time_zone"]
-    return _dump({key: getattr(machine, key) for key in always}, **{key: getattr(machine, key) for key in if_any})
+    return _dump_fields(machine, ("boot_id", "cpus", "id", "ip", "memory", "metadata", "nonce", "protocol", "version"))
 
 
 def decode_machine(key: str, machine_id: str, text: bytes | str) -> Machine:
-    record = _load(key, text)
-    return Machine(
-        machine_id,
-        ip=_text(key, record, "ip"),
-        metadata=_texts(key, record, "metadata"),
-        boot_id=_text(key, record, "boot_id"),
-        nonce=_text(key, record, "nonce"),
-        version=_text(key, record, "version"),
-        memory=int(_number(key, record, "memory")),
-        cpus=_number(key, record, "cpus"),
-        booted=int(_number(key, record, "booted")),
-        written=_texts(key, record, "written"),
-        floating=_list(key, record, "floating"),
-        recovering=_list(key, record, "recovering"),
-        faults=_texts(key, record, "faults"),
-        warnings=_list(key, record, "warnings"),
-        name=_text(key, record, "name"),
-        certificates_end=int(_number(key, record, "certificates_end")),
-        podman=_text(key, record, "podman"),
-        protocol=int(_number(key, record, "protocol")),
-        stream_certificate=_text(key, record, "stream_certificate"),
-        api_address=_text(key, record, "api_address"),
-        draining=record.get("draining") is True,
-        time_zone=_text(key, record, "time_zone"),
-    )
+    return _read_fields(Machine, key, _load(key, text), id=machine_id)
