@@ -17,7 +17,6 @@ import os
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
-from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
@@ -26,7 +25,7 @@ from typing import Any
 from .. import etcd as e
 from ..runtime.clock import now, trusted_until
 from ..runtime.state_files import StateFiles
-from ..runtime.tasks import cancel_and_wait
+from ..runtime.tasks import cancel_and_wait, run_until_first, wait_at_most
 from .keys import Keys
 from .model import Machine, RecordError, decode_machine, encode_machine
 
@@ -133,13 +132,7 @@ class Lease:
         self, *jobs: Coroutine[Any, Any, None], on_renewed: Callable[[Lease], None] = lambda _lease: None
     ) -> None:
         """Renew while the jobs run, until the first of them ends or fails, or the lease is lost; the others end too."""
-        tasks = [asyncio.ensure_future(job) for job in (self.keep(on_renewed), *jobs)]
-        try:
-            done, _pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-            for task in done:
-                task.result()
-        finally:
-            await cancel_and_wait(*tasks)
+        await run_until_first(self.keep(on_renewed), *jobs)
 
 
 class Presence:
@@ -305,9 +298,8 @@ class Presence:
         await self.on_lease(lease)
         key = self.keys.presence(self.machine.id)
         while True:
-            with suppress(TimeoutError):  # the record is then checked although nothing has changed
-                async with asyncio.timeout(self.ttl):
-                    await self._changed.wait()
+            # the record is then checked although nothing has changed
+            await wait_at_most(self.ttl, self._changed.wait())
             self._changed.clear()
             try:
                 await self._mend(key, lease)

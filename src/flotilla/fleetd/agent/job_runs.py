@@ -22,6 +22,7 @@ from ... import etcd as e
 from ...common.layout import JOB_ENDS
 from ...common.unit.name import name_timer
 from ...messages.overview import RUNNING, JobRun
+from ...runtime.tasks import wait_at_most
 from ...store.jobs import JobRecord, judge_end, take_over
 from ...store.model import LAUNCHED, Assignment, Unit, decode_all, encode_record
 from ...store.pauses import read_pause
@@ -153,6 +154,4 @@ class JobRuns:
                     await self._look(name)
                 except (e.EtcdError, SystemdError, OSError) as error:
                     log.debug("cannot keep the record of job %s yet: %s", name, error)
-            with suppress(TimeoutError):  # a run may be due by now
-                async with asyncio.timeout(LOOK_SECONDS):
-                    await self._changed.wait()
+            await wait_at_most(LOOK_SECONDS, self._changed.wait())  # a run may be due by now

@@ -15,6 +15,7 @@ from ... import etcd as e
 from ...common.unit.progress import has_failed
 from ...common.unit.records import FAILED_EARLIER
 from ...runtime.rate_limit import RateLimit
+from ...runtime.tasks import wait_at_most
 from ...store.model import Assignment, UnitState, encode_state
 from ...store.presence import Lease
 from ..host.systemd import ActiveState, Systemd, SystemdError
@@ -299,9 +300,7 @@ class Publisher:
     async def _gather(self) -> None:
         """Wait a moment for more that is to be told, the longer while units are being started."""
         if self._starting:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(STARTING_MOST):
-                    await self._none_starts.wait()
+            await wait_at_most(STARTING_MOST, self._none_starts.wait())
         await asyncio.sleep(GATHER_STATES)
 
     def due(self) -> tuple[list[str], float]:
