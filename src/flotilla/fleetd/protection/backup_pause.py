@@ -14,6 +14,7 @@ from ...plan.data import local_mounts
 from ...spec import order
 from ...spec.deployment import Deployment
 from ...store.model import Unit
+from .reach import add_dependants
 
 
 def mounts(deployment: Deployment, unit: Unit, volume: str, only_writable: bool) -> bool:
@@ -36,10 +37,8 @@ def choose_paused(deployment: Deployment, units: Sequence[Unit], prepared: Colle
         for one in units
         if any(mounts(deployment, one, name, only_writable=not enters) for name, enters in prepared)
     }
-    for service in order.in_order(deployment.services):
-        if found.intersection(service.waits_for):
-            found.add(service.name)
-    return [one for one in units if one.mark("Service") in found]
+    paused = add_dependants(deployment, found)
+    return [one for one in units if one.mark("Service") in paused]
 
 
 def order_machines(deployment: Deployment, writers: Mapping[str, Iterable[Unit]]) -> list[list[str]]:
