@@ -337,7 +337,8 @@ def _steps(plans: t.Mapping[str, HostPlan]) -> list[steps.Step]:
     return found
 
 
-def _outline(own: HostPlan, makes_users: bool, check_mode: bool) -> Outline:
+def _outline(own: HostPlan, host: Host, makes_users: bool, check_mode: bool) -> Outline:
+    has_alarms = host.values.get("fleet_notify_command") or host.values.get("fleet_heartbeat_url")
     finish = {
         "delete_token": own.etcd and own.etcd.token_left and not check_mode,
         "users": makes_users,
@@ -349,6 +350,7 @@ def _outline(own: HostPlan, makes_users: bool, check_mode: bool) -> Outline:
         machine=own.fleet is not None,
         finish=[name for name, needed in finish.items() if needed],
         warnings=[text for service in own.services for text in service.get("warnings", ())],
+        lacks_alarms=own.fleet is not None and not has_alarms,
     )
 
 
@@ -425,7 +427,9 @@ def plan_cluster(
         users,
         list(dict.fromkeys(warnings + (of_secrets if options.report else []))),
         steps=_steps(plans),
-        outlines={name: _outline(one, name == maker, cluster.check_mode) for name, one in plans.items()},
+        outlines={
+            name: _outline(one, cluster.hosts[name], name == maker, cluster.check_mode) for name, one in plans.items()
+        },
         users_later=users_later,
         creates=[path for part in parts.values() if part.pki for path in part.pki.creates],
         notes={path: text for part in parts.values() if part.network for path, text in part.network.notes.items()},

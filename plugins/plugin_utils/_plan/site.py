@@ -60,6 +60,7 @@ class Outline:
     :ivar machine: whether the run has applied role fleet to it
     :ivar finish: names of the steps after the services that it needs, whatever the services report
     :ivar warnings: about its services, one sentence each
+    :ivar lacks_alarms: whether it is a machine with neither a command for alarms nor a heartbeat
     """
 
     member: bool
@@ -67,6 +68,7 @@ class Outline:
     machine: bool
     finish: list[str]
     warnings: list[str]
+    lacks_alarms: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -224,7 +226,10 @@ def _next(run: Run, host: Host, cluster: Cluster, given: t.Sequence[str], change
     # a login whose sudo takes a password is not put into group fleet, so flotilla could not open the socket
     if run.client_settings and not any(machine.facts.get("sudo_password") for machine in machines):
         deploy = f"export FLEETCTL_CLUSTER={shlex.quote(run.client_settings)}; flotilla up -f compose.yaml"
-    return [f"Deploy a compose file: {deploy}", status]
+    hints = [f"Deploy a compose file: {deploy}", status]
+    if any(outline.lacks_alarms for outline in run.outlines.values()):
+        return ["Nobody would be told of a failure: set fleet_notify_command or fleet_heartbeat_url.", *hints]
+    return hints
 
 
 def _section(title: str, items: t.Sequence[str]) -> list[str]:

@@ -69,6 +69,12 @@ def test_where_members_take_turns_fleet_makes_its_users_afterwards():
     assert [outline.finish for outline in outlines.values()] == [["users"], [], []]
 
 
+def test_the_summary_learns_which_machines_would_tell_nobody():
+    for values in ({}, {"fleet_notify_command": "true"}, {"fleet_heartbeat_url": "https://monitor.example/1"}):
+        outlines = plans.plan_cluster(three(**values), Memory(), ROLES).outlines
+        assert [outline.lacks_alarms for outline in outlines.values()] == [not values] * 3
+
+
 @pytest.mark.parametrize(("member", "later"), [("core-01", False), ("core-02", True)])
 def test_machines_may_take_turns_once_all_members_have_had_theirs(member, later):
     hosts = three()

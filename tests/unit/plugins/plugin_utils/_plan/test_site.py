@@ -73,6 +73,11 @@ def test_a_run_without_changes_ignores_what_an_earlier_play_has_signed():
     ]
 
 
+def test_it_says_when_nobody_would_be_told():
+    summary = ended(outline=dataclasses.replace(OUTLINE, lacks_alarms=True)).summary
+    assert summary[-3].startswith("  - Nobody would be told of a failure: set fleet_notify_command")
+
+
 def test_without_settings_for_flotilla_the_playbook_is_suggested():
     assert "flotilla.cluster.compose" in ended(has_settings=False).summary[-2]
 
