@@ -117,6 +117,14 @@ def test_a_machine_that_was_drained_and_reset_is_not_missed() -> None:
     assert list(missed(record.machines, make_records(), record.let_go)) == [A]
 
 
+def test_a_machine_that_was_installed_anew_is_listed_once() -> None:
+    records = make_records()
+    records.presence[A] = replace(records.presence[A], name="core-a", ip="192.0.2.1")
+    assert missed({GONE: "core-a/192.0.2.1"}, records) == {A: "core-a/192.0.2.1"}
+    for other in ("core-a/192.0.2.9", "core-d/192.0.2.1"):  # all machines of an image may have one name
+        assert GONE in missed({GONE: other}, records)
+
+
 def test_the_command_shows_what_fleetd_has_found(shop: Shop) -> None:
     shop.up(1)
     assert "Nothing needs attention." in shop.ok("status")

@@ -190,9 +190,12 @@ def of_this_machine(machine: Machine, refusal: str, problem: str) -> Iterator[No
 def missed(known: Mapping[str, str], records: ClusterRecords, let_go: Collection[str] = ()) -> dict[str, str]:
     """Return names and addresses of the machines that are to be there, by id. One that an operator has drained is not.
 
+    Nor is one whose name and address a present machine has: it was installed anew, and has got another id.
+
     :param let_go: as :class:`Record` has it
     """
-    absent = (key for key in known if records.is_gone(key))
+    places = {_place(machine) for machine in records.presence.values() if machine.name and machine.ip}
+    absent = (key for key in known if records.is_gone(key) and known[key] not in places)
     gone = {key: known[key] for key in absent if not (records.is_let_go(key) or key in let_go)}
     return gone | {machine.id: _place(machine) for machine in records.presence.values()}
 
