@@ -7,14 +7,22 @@ import io
 import json
 import re
 import sys
+from unittest.mock import AsyncMock, patch
 
 import pytest
 import yaml
 from ansible.parsing.vault import VaultLib, VaultSecret
 from shop import WEB, Shop
 from test_streams import ENTRY, write_journalctl
+from test_viewer import as_viewer
 
+from flotilla.etcd import Unreachable
+from flotilla.fleetd.api import logs
+from flotilla.fleetd.host.systemd import Systemd
+from flotilla.fleetd.releases.secrets import SecretStore
+from flotilla.fleetd.releases.status_mask import UNMASKED, StatusMask
 from flotilla.plan.secrets import Mask
+from flotilla.supervisor.calls import shorten
 
 USES = "environment: {URL: 'db://shop:${PASSWORD}@db'}"
 
@@ -147,6 +155,40 @@ def test_what_a_program_prints_of_a_secret_is_masked(shop: Shop, monkeypatch: py
         assert "canary" not in said
     shop.ok("secret", "set", "PASSWORD=another one")
     assert "canary" not in shop.ok("logs")
+
+
+def test_a_viewer_searches_only_masked_lines(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    shop.write(1, web=USES)
+    shop.ok("secret", "set", "PASSWORD=canary/1")
+    shop.ok("up")
+    entries = [ENTRY.replace("it says why", text) for text in ("first", "with canary/1", "last")]
+    prints = "; ".join(f"echo '{entry}'" for entry in entries)
+    write_journalctl(shop, monkeypatch, f"case $* in *--grep*|*--lines*) echo asked >&2; exit 2;; esac; {prints}")
+    monkeypatch.setattr(logs, "GREP_SECONDS", 1)
+    with as_viewer():
+        assert shop.ok("logs", "--grep=cana") == ""
+        assert shop.ok("logs", "--grep=(?i)password") == "web-7  | with ${PASSWORD}\n" * 3
+        assert shop.ok("logs", "--grep=first|cana", "--tail=2") == "web-7  | first\n" * 2
+        assert "the pattern of --grep is wrong" in shop.refused("logs", "--grep=(")
+        assert "simplify --grep" in shop.refused("logs", "--grep=(.|.|.|.|.|.|.)+!")
+
+
+def test_what_a_health_check_prints_is_masked_before_the_agent_gets_it(shop: Shop) -> None:
+    shop.write(1, web=USES)
+    shop.ok("secret", "set", "PASSWORD=canary/1")
+    shop.ok("up")
+    (machine,) = (one for one in shop.cluster.machines if WEB[0] in one.systemd.active)
+    wanted, said = dict(machine.agent.assignments.wanted), "its check exits with 1: wrong password canary/1"
+    systemd = Systemd(lambda _name, _state: None, lambda: None, lambda: None)
+    systemd._path, systemd._property = AsyncMock(), AsyncMock(return_value=said)
+    systemd.mask = StatusMask(shop.cluster.store.files, wanted.get).apply
+    assert shop.cluster.run(systemd.reason(WEB[0])) == said.replace("canary/1", "${PASSWORD}")
+    with patch.object(SecretStore, "read", side_effect=Unreachable("no quorum")):
+        assert shop.cluster.run(systemd.reason(WEB[0])).endswith("${PASSWORD}")
+        assert shop.cluster.run(StatusMask(shop.cluster.store.files, wanted.get).apply(WEB[0], said)) == UNMASKED
+    wanted.clear()
+    assert shop.cluster.run(systemd.reason(WEB[0])).endswith("${PASSWORD}")
+    assert shorten(said, len(said) - 1).endswith("password ...")
 
 
 def test_a_mask_takes_lines_and_longer_values_first_and_leaves_short_ones() -> None:

@@ -69,6 +69,7 @@ from .protection.operations import Operations
 from .releases.images import ImageCopies
 from .releases.recovery import Recovery
 from .releases.rollout import Rollouts
+from .releases.status_mask import StatusMask
 from .releases.store import ReleaseStore
 from .streams.peers import Identity, Peers
 from .streams.server import StreamServer
@@ -274,6 +275,7 @@ class Daemon:
         )
         self.leader.presence = self.presence
         self.files = FileStore(self.registry.etcd, keys, Cipher())
+        self.systemd.mask = StatusMask(self.files, lambda name: self.agent.assignments.wanted.get(name)).apply
         self.leader.leader_jobs.append(Rollouts(self.leader, ReleaseStore(self.files), self.registry).run)
         self.leader.leader_jobs.append(Recovery(self.leader, ReleaseStore(self.files), self.registry).run)
         self.leader.leader_jobs.append(ImageCopies(self.leader, self.registry.etcd, keys).run)

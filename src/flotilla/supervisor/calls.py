@@ -15,12 +15,18 @@ import logging
 import os
 import socket
 import struct
+import textwrap
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
 log = logging.getLogger(__name__)
 _TEXT_MAX = 900  # characters, so that a line is written to a pipe in one piece
+
+
+def shorten(text: str, limit: int = _TEXT_MAX) -> str:
+    """Return a text as one line, cut between words: a part of a secret would not be masked."""
+    return textwrap.shorten(text, limit, placeholder=" ...", break_long_words=False, break_on_hyphens=False)
 
 
 class Call:
@@ -66,7 +72,7 @@ class Call:
 
     def say(self, text: str) -> None:
         """Write a line to the unit's journal."""
-        self._write(f"say {' '.join(text.split())[:_TEXT_MAX]}")
+        self._write(f"say {shorten(text)}")
 
     def exit(self, status: int) -> None:
         """Have the caller end with this exit status."""
@@ -77,7 +83,7 @@ class Call:
 
         :param is_error: whether fleetd is to report it as the reason why the unit is not up
         """
-        text = f"{'READY=1' * is_ready}\nERRNO={errno.EIO * is_error}\nSTATUS={' '.join(status.split())[:_TEXT_MAX]}"
+        text = f"{'READY=1' * is_ready}\nERRNO={errno.EIO * is_error}\nSTATUS={shorten(status)}"
         try:
             # systemd takes nothing while it reloads
             await asyncio.to_thread(_send_as, self._pid, self._notify_socket, text.lstrip())

@@ -18,7 +18,7 @@ from functools import partial
 from ..spec.replica import BY_PORTS, STOP_FIRST, ReplicaSpec
 from ..store.files import is_versioned
 from . import anonymous_volumes
-from .calls import Call
+from .calls import Call, shorten
 from .factory import Wanted, read_spec
 from .inspection import NAME_LABEL, Inspection
 from .readiness import FIRST_EPHEMERAL_PORT, NotUpError, Readiness, list_ports
@@ -50,7 +50,7 @@ async def update(own: UnitContainers, main: Call, call: Call) -> int:
     again = "was started again" if await take_back(own, main) else "did not start again"
     outcome = f"the old one was stopped for it, and {again}" if was_stopped else "the old one still runs"
     call.say(f"{problem}; {outcome}")
-    await main.notify(f"{problem[:300]}; {outcome}" if was_stopped else problem)
+    await main.notify(f"{shorten(problem, 300)}; {outcome}" if was_stopped else problem)
     return os.EX_UNAVAILABLE if was_stopped else 1
 
 

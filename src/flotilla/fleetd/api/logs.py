@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import AsyncGenerator, Mapping, Sequence
-from contextlib import aclosing, closing, suppress
+from contextlib import AsyncExitStack, aclosing, closing, suppress
 from dataclasses import replace
 
 from aiohttp import web
@@ -18,14 +18,16 @@ from ...common.unit.file import requirements
 from ...common.unit.name import is_template
 from ...etcd import EtcdError
 from ...messages.errors import CtlError
-from ...messages.logs import PROXY, TAIL_MAX, LogQuery
+from ...messages.logs import PROXY, TAIL_MAX, Line, LogQuery
 from ...messages.releases import ClusterState
 from ...messages.service_names import choose_services, require_application, short_name
 from ...plan.secrets import Mask
 from ...store.files import FileError
 from ..releases.secrets import SecretStore
-from ..streams.journal import LogSource, ReadLogs
-from ..streams.logs import Gatherer, Part
+from ..streams.journal import GREP_SECONDS, LogSource, ReadLogs
+from ..streams.logs import PART, Gatherer, Part, add_to_tails, merge
+from ..streams.search import Search, start_search
+from .access import Role
 from .answers import ApiError
 from .applications import Applications, read_name, read_number, translate_errors
 from .guard import get_client
@@ -78,15 +80,18 @@ def _encode(part: Part) -> bytes:
     return json.dumps(record, separators=(",", ":")).encode() + b"\n"
 
 
-class _Encoder:
-    """Encodes the parts of an application's log without its secrets, which may change while that is followed."""
+class _Filter:
+    """Takes from an application's log what a client may not see. Its secrets may change while that is followed."""
 
     def __init__(self, store: SecretStore, application: str, mask: Mask, since: Mapping[str, int]) -> None:
         """:param since: by the names of sources, the microsecond before which their lines are left out"""
         self._store, self._application, self._mask, self._read_at = store, application, mask, time.monotonic()
         self._since = since
+        self.search: Search | None = None
+        """Chooses among the masked lines."""
 
-    async def encode(self, part: Part) -> bytes:
+    async def apply(self, part: Part) -> Part:
+        """Return what is left of a part. Raises OSError if the search fails."""
         if time.monotonic() > self._read_at + MASK_SECONDS:
             with suppress(EtcdError, FileError):  # nobody can set one then
                 self._mask = await self._store.read_mask(self._application)
@@ -95,7 +100,24 @@ class _Encoder:
             part = [line for line in part if line[0] >= self._since.get(line[1], 0)]
         if not isinstance(part, str) and self._mask.finds("\n".join([line[3] for line in part])):
             part = [(moment, service, replica, self._mask.apply(text)) for moment, service, replica, text in part]
-        return _encode(part)
+        return await self.search(part) if self.search and not isinstance(part, str) else part
+
+
+async def _read_past(
+    gatherer: Gatherer, visible: _Filter, machines: Mapping[str, str], tail: int | None
+) -> AsyncGenerator[Part, None]:
+    """Yield what a client sees of the lines that machines have. Lines that are searched here are counted here too."""
+    count, tails = tail if visible.search else None, dict[str, list[Line]]()
+    async with aclosing(gatherer.read_past(machines, None if count else tail)) as parts:
+        async for whole in parts:
+            part = await visible.apply(whole)
+            if count and not isinstance(part, str):
+                add_to_tails(tails, reversed(part), count)
+            else:
+                yield part
+    lines = merge(tails.values())
+    for start in range(0, len(lines), PART):
+        yield lines[start : start + PART]
 
 
 class Logs:
@@ -111,9 +133,13 @@ class Logs:
         except CtlError as error:
             raise ApiError(404, str(error)) from None
 
+        # Machines search the journal, which has secrets. From what matches there a viewer could spell them out.
+        is_searched_here = bool(query.grep) and get_client().role <= Role.VIEW
+        tail, grep = (None if query.tail else query.tail, "") if is_searched_here else (query.tail, query.grep)
+
         def make_call(host: str) -> ReadLogs:
             own = tuple(replace(one, replica=host) if one.service in everywhere else one for one in sources)
-            return ReadLogs(own, query.since, query.until, query.tail, query.grep, query.follow)
+            return ReadLogs(own, query.since, query.until, tail, grep, query.follow)
 
         # without a match journalctl would print everything
         machines = {one.id: state.machine_name(one.id) for one in state.machines} if sources else {}
@@ -122,30 +148,40 @@ class Logs:
         begun = {} if get_client().sees_all else state.application.since
         since = {short_name(name, one): (moment - CLOCK_SECONDS) * 10**6 for one, moment in begun.items()}
         with translate_errors():
-            encoder = _Encoder(secrets, name, await secrets.read_mask(name), since)
-        with closing(Gatherer(make_call, self._registry.open_stream)) as gatherer:
+            visible = _Filter(secrets, name, await secrets.read_mask(name), since)
+        async with AsyncExitStack() as stack:
+            try:
+                if is_searched_here:
+                    search = start_search(query.grep, 0 if query.follow else GREP_SECONDS)
+                    visible.search = await stack.enter_async_context(search)
+            except OSError as error:
+                raise ApiError(400, str(error)) from None
+            gatherer = stack.enter_context(closing(Gatherer(make_call, self._registry.open_stream)))
             send = stream_lines if query.follow else send_lines
-            return await send(request, self._gather(gatherer, encoder, machines, state.missing, query))
+            return await send(request, self._gather(gatherer, visible, machines, state.missing, query))
 
     async def _gather(
         self,
         gatherer: Gatherer,
-        encoder: _Encoder,
+        visible: _Filter,
         machines: Mapping[str, str],
         missing: Sequence[str],
         query: LogQuery,
     ) -> AsyncGenerator[bytes, None]:
-        async with aclosing(gatherer.read_past(machines, query.tail)) as parts:
-            async for part in parts:
-                yield await encoder.encode(part)
-        for name in missing:
-            yield _encode(f"the lines of {name} are missing: it is not present")
-        if not query.follow or gatherer.is_refused:
-            yield b'{"end":true}\n'
-            return
-        async with aclosing(self._watch_machines()) as watch, aclosing(gatherer.follow(watch)) as parts:
-            async for part in parts:
-                yield await encoder.encode(part)
+        try:
+            async with aclosing(_read_past(gatherer, visible, machines, query.tail)) as parts:
+                async for part in parts:
+                    yield _encode(part)
+            for name in missing:
+                yield _encode(f"the lines of {name} are missing: it is not present")
+            if query.follow and not gatherer.is_refused:
+                async with aclosing(self._watch_machines()) as watch, aclosing(gatherer.follow(watch)) as parts:
+                    async for part in parts:
+                        yield _encode(await visible.apply(part))
+                return
+        except OSError as error:
+            yield _encode(str(error))
+        yield b'{"end":true}\n'
 
     async def _watch_machines(self) -> AsyncGenerator[dict[str, str], None]:
         """Yield the names of the present machines by id, now and at each change, until the watch is lost."""

@@ -16,7 +16,7 @@ import os
 import re
 import signal
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import lru_cache
@@ -127,6 +127,8 @@ class Systemd:
         self.on_job = on_job
         self.bus_type = BusType.SESSION if user else BusType.SYSTEM
         self.call_timeout = call_timeout
+        self.mask: Callable[[str, str], Awaitable[str]] = lambda _name, text: asyncio.sleep(0, text)
+        """Returns what a service of this name has told of itself, without secrets."""
         self._bus: MessageBus | None = None
         self._jobs: dict[str, _Job] = {}
         """Jobs that are awaited, by object path."""
@@ -373,7 +375,7 @@ class Systemd:
 
     async def status(self, name: str) -> str:
         """What a service has told of itself (STATUS= of sd_notify), or ""."""
-        return str(await self._property(await self._path(name), SERVICE, "StatusText"))
+        return await self.mask(name, str(await self._property(await self._path(name), SERVICE, "StatusText")))
 
     async def link(self, paths: list[str]) -> None:
         """Make unit files outside the search path known until the next reboot."""

@@ -27,7 +27,7 @@ HOLD = 0.2
 #: Seconds after which a machine that is followed, and has stopped answering, is asked again.
 RETRY = 2.0
 #: Lines in one part of the answer.
-_PART = 500
+PART = 500
 _time_of = itemgetter(0)
 
 #: Lines, or a sentence about a machine whose lines are missing.
@@ -152,8 +152,8 @@ class Gatherer:
             tails: dict[str, list[Line]] = {}
             await asyncio.gather(*(self._read_tails(machine, tails, tail) for machine in machines))
             lines = merge(tails.values())
-            for start in range(0, len(lines), _PART):
-                yield lines[start : start + _PART]
+            for start in range(0, len(lines), PART):
+                yield lines[start : start + PART]
         for machine, error in self._failed.items():
             yield self._describe(machine, error)
 
