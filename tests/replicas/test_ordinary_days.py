@@ -51,8 +51,13 @@ def find_job(project: Project, name: str) -> dict[str, Any]:
 def test_jobs_that_hang_or_fail_are_noticed_and_run_again(project: Project) -> None:
     ours = {"hangs": {"schedule": "*:*:0/10", "time_limit": "3s"}, "fails": {"schedule": "03:30 CET"}}
     ours["works"] = {"schedule": "yearly"}
-    project.describe({"hangs": script(IDLE), "fails": script("exit 3"), "works": script("echo worked")}, ours)
-    project.up()
+    mail = f"if [ -e /bad ]; then echo retry; exit 1; fi; trap 'touch /bad; exit 1' HUP; {IDLE}"
+    services = {"hangs": script(IDLE), "fails": script("exit 3"), "works": script("echo worked")}
+    services["migrate"] = script("echo migrated", deploy={"mode": "replicated-job"})
+    project.describe({**services, "mail": script(mail, restart="on-failure:2")}, ours)
+    assert "-01-01 00:00:00 UTC, by the clock of UTC" in project.up()
+    project.on("docker kill --signal=HUP shop-mail-1")
+    wait("its last retry", 90, lambda: "failed-earlier" in project.lab.fleetctl("list-units"), pause=1)
     project.flotilla("start", "works")
     assert "fails" in project.flotilla("start", "fails", fails=True)
     wait("its line", 30, lambda: "worked" in project.flotilla("logs", "works"))
@@ -68,6 +73,8 @@ def test_jobs_that_hang_or_fail_are_noticed_and_run_again(project: Project) -> N
     began = wait("a run", 60, lambda: find_job(project, "hangs")["last_run"], pause=2)["began"]
     wait("the next run", 60, lambda: find_job(project, "hangs")["last_run"]["began"] > began, pause=2)
     assert "the run was stopped at its time_limit" in project.flotilla("logs", "hangs")
+    assert project.read_journal("shop-mail@1.service").count("retry") == 2
+    assert project.read_journal("shop-migrate.service").count("migrated") == 1
     project.flotilla("down")
     wait("the notices' end", 60, lambda: "job hangs" not in project.lab.fleetctl("notices", check=False), pause=2)
 
