@@ -331,6 +331,7 @@ from ..module_utils._cloud import document as cloud
 from ..module_utils._cloud import lint
 from ..module_utils._cloud.files import WritePlan, Writer, apply
 from ..module_utils._cloud.targets import TARGETS
+from ..module_utils._cloud.tree import MAX_BYTES
 from ..module_utils._cloud.walk import ERROR, WARNING, Finding, format_findings, of_machine
 from ..module_utils._host.command import HostError
 from ..module_utils._secret_module import SecretModule
@@ -352,7 +353,7 @@ def read_document(module: AnsibleModule) -> bytes | None:
         return None
     try:
         with open(src, "rb") as stream:
-            return stream.read()
+            return stream.read(MAX_BYTES + 1)
     except OSError as error:
         module.fail_json(
             msg=f"src {src} cannot be read: {error.strerror}; give a file of the host that runs the module"

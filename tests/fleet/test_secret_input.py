@@ -22,12 +22,12 @@ LINES = st.text(st.characters(codec="utf-8", exclude_characters="\r\n\ufeff"), m
 ENCODINGS = st.sampled_from(["utf-8", "utf-8-sig"])
 
 
-@given(LINES, st.sampled_from(["", "\n", "\r\n", "\r", "\n\n"]), ENCODINGS)
+@given(LINES, st.sampled_from(["", "\n", "\r\n", "\r", "\n \n"]), ENCODINGS)
 def test_one_line_is_the_value_however_it_is_saved(line: str, end: str, encoding: str) -> None:
     assert parse_input(f"{line}{end}".encode(encoding)) == line
 
 
-@given(st.lists(LINES, min_size=2), st.sampled_from(["\n", "\r\n"]), st.booleans(), ENCODINGS)
+@given(st.lists(LINES.filter(str.strip), min_size=2), st.sampled_from(["\n", "\r\n"]), st.booleans(), ENCODINGS)
 def test_several_lines_stay_as_they_are(lines: list[str], end: str, is_ended: bool, encoding: str) -> None:
     text = end.join([*lines, ""] if is_ended else lines)
     assert parse_input(text.encode(encoding)) == text

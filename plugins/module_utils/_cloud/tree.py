@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import base64
 import email
+import itertools
 import json
 import re
 import typing as t
@@ -23,6 +24,7 @@ except ImportError:  # the module says so; on a controller it is always there
     yaml = None  # type: ignore[assignment]
 
 MAX_DEPTH = 30
+MAX_WRITTEN = 25_000  # keys and values, for which PyYAML takes up to a second
 MAX_NODES = 200_000
 MAX_BYTES = 8_000_000
 
@@ -53,19 +55,33 @@ class Node(t.NamedTuple):
     key: tuple[int, int] = (0, 0)
 
 
+def _compose(text: str) -> t.Any:
+    """Return PyYAML's nodes for a document. Raises what PyYAML does, and DocumentError if there are too many."""
+    counter = itertools.count(1)
+
+    # not the parser in C: a text of brackets alone ends it with its stack, and the program with it
+    class Loader(yaml.SafeLoader):
+        def compose_node(self, parent: t.Any, index: t.Any) -> t.Any:
+            if next(counter) > MAX_WRITTEN:
+                raise DocumentError(f"has more than {MAX_WRITTEN} keys and values", "limit")
+            return super().compose_node(parent, index)
+
+    return yaml.compose(text, Loader=Loader)
+
+
 def parse(text: str) -> Node:
     """The tree of a YAML document.
 
     :raises DocumentError: in one sentence, with the line
     """
     try:
-        # not the parser in C: a text of brackets alone ends it with its stack, and the program with it
-        root = yaml.compose(text, Loader=yaml.SafeLoader)
+        root = _compose(text)
     except yaml.MarkedYAMLError as error:
         mark = error.problem_mark or error.context_mark
         lines = text.splitlines()
         if mark and mark.line < len(lines) and "\t" in lines[mark.line][: mark.column + 1]:
-            raise DocumentError("is indented with a tab; YAML allows only spaces", "tab", mark.line + 1) from None
+            what = "is indented with a tab" if lines[mark.line].lstrip(" ").startswith("\t") else "has a tab"
+            raise DocumentError(f"{what}; YAML allows only spaces", "tab", mark.line + 1) from None
         reason = " ".join(part for part in (error.context, error.problem) if part)
         raise DocumentError(f"is not valid YAML: {reason}", "yaml", mark.line + 1 if mark else 0) from None
     except RecursionError:
@@ -83,7 +99,7 @@ class _Reader:
     """PyYAML's nodes to ours; counts them, as aliases can make few lines into very many."""
 
     def __init__(self) -> None:
-        self.count = 0
+        self.count = self.characters = 0
 
     def _enter(self, seen: t.Any, depth: int) -> int:
         """Count one more value; its line."""
@@ -93,6 +109,9 @@ class _Reader:
             raise DocumentError(f"is nested too deeply; {MAX_DEPTH} levels are allowed", "limit", line)
         if self.count > MAX_NODES:
             raise DocumentError(f"has more than {MAX_NODES} values after expanding aliases", "limit", line)
+        self.characters += len(seen.value) if isinstance(seen.value, str) else 0
+        if self.characters > MAX_BYTES:
+            raise DocumentError(f"has more than {MAX_BYTES} characters after expanding aliases", "limit", line)
         return line
 
     def node(self, seen: t.Any, depth: int, flow: bool = False) -> Node:
@@ -254,22 +273,32 @@ def inflate(data: bytes, what: str) -> bytes:
     return inflated
 
 
+def _decode(data: bytes) -> str:
+    """Return the text of a document. Raises DocumentError if machines would not find its first line."""
+    try:
+        text = data.decode("utf-8")
+    except UnicodeDecodeError as error:
+        line = data[: error.start].count(b"\n") + 1
+        raise DocumentError(f"is not UTF-8 text: byte {data[error.start]:#04x}", "encoding", line) from None
+    if text.startswith("\ufeff"):
+        raise DocumentError("begins with a byte order mark; save it as UTF-8 without one", "header", 1)
+    if text.startswith("#cloud-config\r") and not text.startswith("#cloud-config\r\n"):
+        raise DocumentError("has lines that end with CR alone; save it with LF line ends", "header", 1)
+    return text
+
+
 def unwrap(data: bytes) -> Unwrapped:
     """Find the document in a file: gzip and multipart mail are opened.
 
     :raises DocumentError: when it cannot be read
     """
     wrapping: list[str] = []
+    if len(data) > MAX_BYTES:
+        raise DocumentError(f"is larger than {MAX_BYTES} bytes", "limit")
     if data[:2] == b"\x1f\x8b":
         data = inflate(data, "the document")
         wrapping.append("gzip")
-    if len(data) > MAX_BYTES:
-        raise DocumentError(f"is larger than {MAX_BYTES} bytes", "limit")
-    try:
-        text = data.decode("utf-8")
-    except UnicodeDecodeError as error:
-        line = data[: error.start].count(b"\n") + 1
-        raise DocumentError(f"is not UTF-8 text: byte {data[error.start]:#04x}", "encoding", line) from None
+    text = _decode(data)
     if text.lower().startswith(("content-type: multipart/", "mime-version:")):
         text = _mime_part(text)
         wrapping.append("mime")
@@ -278,13 +307,13 @@ def unwrap(data: bytes) -> Unwrapped:
 
 def _mime_part(text: str) -> str:
     """The first part of a multipart document that is a cloud-config."""
-    parts = [part for part in email.message_from_string(text).walk() if not part.is_multipart()]
+    parts = [part for part in email.message_from_bytes(text.encode()).walk() if not part.is_multipart()]
     for part in parts:
         payload = part.get_payload(decode=True)
         if isinstance(payload, bytes):
-            body = payload.decode("utf-8", "replace")
-            if part.get_content_type() == "text/cloud-config" or _kind(body) == "cloud-config":
-                return body
+            kind = _kind(payload.decode("utf-8", "replace"))
+            if part.get_content_type() == "text/cloud-config" or kind == "cloud-config":
+                return _decode(payload)
     kinds = ", ".join(part.get_content_type() for part in parts) or "none"
     raise DocumentError(f"is multipart without a part of type text/cloud-config; its parts: {kinds}", "mime")
 

@@ -28,9 +28,6 @@ from .._common.unit.actions import (
 from .._common.unit.events import Events
 from .._common.unit.file import (
     UnitFileError,
-    check_options,
-    check_requirements,
-    parse_unit,
     requirements,
     serialize,
 )
@@ -40,9 +37,9 @@ from .._common.unit.progress import (
     REFUSED,
     Progress,
 )
-from .._common.unit.quadlet import quadlet_options
 from .._common.unit.records import Unit, UnitState, with_names
 from .._common.unit.resources import quadlet_warnings
+from .._common.unit.written import parse_written
 from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
 from .client import FleetClient, describe, fleet_client
@@ -97,11 +94,9 @@ def _parse_unit(entry: t.Mapping[str, t.Any], state: str) -> WantedUnit:
     if entry["content"] is None or state == "absent":
         return WantedUnit(name, state, None, after)
     try:
-        options = quadlet_options(name, parse_unit(entry["content"]))
+        options = parse_written(name, entry["content"])
         if not options:
             raise UnitFileError("it holds no option")
-        check_options(options)
-        check_requirements(options)
     except UnitFileError as error:
         raise OptionError(f"the content of unit {name} is not a unit file: {error}; correct it") from error
     return WantedUnit(name, state, tuple(options), after)

@@ -102,6 +102,8 @@ def parse_documents(path: str, content: bytes | str) -> list[Any]:
     except yaml.MarkedYAMLError as error:
         line = f":{error.problem_mark.line + 1}" if error.problem_mark else ""
         hint = "correct the file, indent it with spaces, and quote values inside brackets"
+        if error.problem_mark and "\xa0" in (error.problem_mark.buffer or ""):
+            hint = f"replace its no-break spaces (U+00A0), which web pages leave, or else {hint}"
         raise ComposeError(f"{path}{line}: {error.problem}: {hint}") from None
     except yaml.YAMLError:
         raise ComposeError(f"{path}: not valid UTF-8 text: save it as UTF-8, without control characters") from None

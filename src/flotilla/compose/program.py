@@ -38,6 +38,7 @@ _HINTS = {
     "is missing a value": "set the variable in the environment or in .env, or with 'flotilla secret set'",
     "container name must be unique": "remove container_name from a service with several replicas",
     "dependency cycle detected": "remove one of these from depends_on or links",
+    "project name must not be empty": "give the file a name: of lower-case letters, digits, - and _",
     "unterminated quoted value": "close the quotes in .env or the env_file",
     "in variable name": "write each line of .env or the env_file as NAME=value, and save it as UTF-8",
     "key cannot contain a space": "write each line of .env or the env_file as NAME=value",

@@ -67,6 +67,11 @@ def test_a_file_that_is_indented_with_tabs_is_refused_with_the_fix(files: Files,
         write(files, text.encode()).read_compose()
 
 
+def test_no_break_spaces_are_named(files: Files) -> None:
+    with pytest.raises(RefusedError, match=r"compose\.yaml:\d: .* no-break spaces"):
+        write(files, b"name:\xc2\xa0store\nservices:\n  web: {image: x}").read_compose()
+
+
 def test_values_keep_their_tabs_and_question_marks() -> None:
     """docker compose 5 reads a question mark inside brackets, and version 2 refuses it by itself."""
     text = "- a\tb\t# c\n- 'a\tb'\n- |\n  a\n  \tb\n- [http://a/?b=c,\td?]\n- ? a\n  : b"

@@ -18,9 +18,6 @@ from ...common.unit.claim import collision
 from ...common.unit.file import (
     UnitFileError,
     blank_after_backslash,
-    check_options,
-    check_requirements,
-    parse_unit,
     requirements,
     serialize,
     unit_hash,
@@ -39,15 +36,15 @@ from ...common.unit.name import (
 )
 from ...common.unit.option import UnitOption
 from ...common.unit.progress import DONE, ENDED, FAILED, Goal
-from ...common.unit.quadlet import dependencies, implied_by, quadlet_options, references, service_of, triggered
+from ...common.unit.quadlet import dependencies, implied_by, references, service_of, triggered
 from ...common.unit.records import Unit
 from ...common.unit.resources import bundle, providers_first, providers_of, quadlet_warnings, usage_of
+from ...common.unit.written import UNIT_MAX, parse_written
 from ...messages.errors import CtlError, UsageError
 from .names import can_be_created, listed, resolve, similar
 from .quadlet_files import upload
 
 LEVELS = ("inactive", "loaded", "launched")
-_FILE_MAX = 1024 * 1024  # bytes; the server takes no more
 
 
 # -- where units come from -----------------------------------------------------
@@ -147,17 +144,13 @@ def _drop_ins(path: str) -> list[str]:
 def _read_file(path: str) -> list[UnitOption] | None:
     try:
         with open(path, "rb") as file:
-            data = file.read(_FILE_MAX + 1)
+            data = file.read(UNIT_MAX + 1)
     except FileNotFoundError:
         return None
     except OSError as exc:
         raise CtlError(f"Error creating units: cannot read {path}: {exc.strerror}") from None
-    if len(data) > _FILE_MAX:
-        raise CtlError(f"Error creating units: {path} is larger than {_FILE_MAX} bytes")
     try:
-        options = quadlet_options(os.path.basename(path), parse_unit(data))
-        check_options(options)
-        check_requirements(options)
+        options = parse_written(os.path.basename(path), data)
     except UnitFileError as exc:
         raise CtlError(f"Error creating units: {path}: {exc}") from None
     line = blank_after_backslash(data)

@@ -17,6 +17,7 @@ from ...client.session import Session, err, out
 from ...common.unit.file import SECTION, UnitFileError, check_requirements, numbered_options, requirements
 from ...common.unit.name import ALL_TYPES, UnitNameError, validate_unit_name
 from ...common.unit.option import UnitOption
+from ...common.unit.written import UNIT_MAX, check_written
 from ...messages.errors import CtlError, UsageError
 
 VARIABLE = "fleet_coreos_compat"
@@ -163,6 +164,7 @@ def findings(name: str, text: str | bytes) -> list[Finding]:
     """What the unit ``name`` with this text needs, in the order of its lines."""
     try:
         validate_unit_name(name)
+        check_written(text)
         options = list(numbered_options(text))
     except UnitNameError as exc:
         return [Finding(1, f"another name: {exc}", "one like web-1.service")]
@@ -194,7 +196,7 @@ def check(session: Session, arguments: list[str]) -> int:
         total += 1
         try:
             with open(path, "rb") as file:
-                known = findings(os.path.basename(path), file.read())
+                known = findings(os.path.basename(path), file.read(UNIT_MAX + 1))
         except OSError as exc:  # such as a link to nothing, which "systemctl enable" leaves in copied folders
             err(f"cannot read {path}: {exc.strerror}")
             continue

@@ -32,7 +32,8 @@ _INPUT_MAX = VALUE_MAX + len("\ufeff\r\n".encode())
 def parse_input(content: bytes) -> str:
     """Return the value in a file: a single line without its end, or several as they are. Raises CtlError."""
     text = content.decode("utf-8-sig", "surrogateescape")
-    value = text if "\n" in (line := text.rstrip("\r\n")) else line
+    line, _end, rest = text.partition("\n")
+    value = text if rest.strip() else line.rstrip("\r")
     if len(content) > _INPUT_MAX:
         raise CtlError(f"the input has more than {VALUE_MAX} bytes: give a larger file as a secret's 'file:'")
     if not is_utf8(value):
