@@ -36,6 +36,8 @@ VERSIONS = {"bookworm": "252", "trixie": "257"}
 START, COUNT, UNIT = 1_700_000_000, 300, "web.service"
 WEB = LogSource("web", "shop-web")
 ODD = ("\x1b[31mred\r", "two\n\nMESSAGE=lines", "", "zwölf\t=", "long " * 4096)
+#: Lines that docker writes in pieces. The first has a character in two of them; the others end where a line is broken.
+LONG = ("begin" + "ü" * 20_000 + "end", "y" * 2**19 + "rest")
 #: --lines, --since and --until in seconds after START, and the lines that they mean.
 CASES = [
     (3, None, None, range(297, 300)),
@@ -76,9 +78,19 @@ def journal(tmp_path_factory: pytest.TempPathFactory) -> Path:
         f"_UID=0\nFLOTILLA_SERVICE=shop-odd\nMESSAGE\n{len(text.encode()).to_bytes(8, 'little').decode()}{text}\n\n"
         for text in ODD
     ]
+    data = "".join(entries).encode()
+    for index, text in enumerate(LONG):
+        starts = range(0, len(text.encode()), 2**14)
+        for number, start in enumerate(starts, 1):
+            piece, moment = text.encode()[start : start + 2**14], (COUNT + 1 + index) * 10**6 + number
+            data += (
+                f"__REALTIME_TIMESTAMP={START * 10**6 + moment}\n__MONOTONIC_TIMESTAMP={moment}\n_BOOT_ID={'b' * 32}\n"
+                f"_UID=0\nFLOTILLA_SERVICE=shop-long\nCONTAINER_PARTIAL_ID=f{index}\nCONTAINER_PARTIAL_ORDINAL={number}\n"
+                f"CONTAINER_PARTIAL_LAST={str(number == len(starts)).lower()}\nMESSAGE\n"
+            ).encode() + b"%s%s\n\n" % (len(piece).to_bytes(8, "little"), piece)
     file = tmp_path_factory.mktemp("journal") / "test.journal"
     writer = [*unpack("bookworm", "systemd-journal-remote"), f"--output={file}", "-"]
-    subprocess.run(writer, input="".join(entries), text=True, check=True, timeout=300)
+    subprocess.run(writer, input=data, check=True, timeout=300)
     return file
 
 
@@ -143,6 +155,13 @@ async def test_lines_stay_as_they_were_written() -> None:
     for tail, grep in ((None, ""), (9, ".")):
         found = await read_logs(ReadLogs((LogSource("odd", "shop-odd"),), tail=tail, grep=grep))
         assert tuple(line[3] for line in found) == tuple(one for one in ODD if one or not grep)
+
+
+async def test_a_line_that_docker_wrote_in_pieces_is_one_line() -> None:
+    meant = [LONG[0], "y" * 2**19, "rest"]
+    for tail, grep, lines in ((None, "", meant), (99, "", meant), (2, "", meant[1:]), (None, "begin|end", meant[:1])):
+        found = await read_logs(ReadLogs((LogSource("long", "shop-long"),), tail=tail, grep=grep))
+        assert [hash(line[3]) for line in found] == [*map(hash, lines)], (tail, grep, [len(line[3]) for line in found])
 
 
 async def test_following_begins_with_the_last_lines() -> None:

@@ -21,6 +21,7 @@ from ...common.unit.name import instance_of
 from ...messages import stream_calls as calls
 from ...messages.logs import PROXY, Line
 from ...runtime.link import Channel
+from .long_lines import ID_FIELD, LAST_FIELD, NUMBER_FIELD, PIECE_BYTES, Joiner, Piece
 from .processes import start_process
 
 #: Seconds of a processor that a search may take on one machine, unless it follows.
@@ -28,11 +29,11 @@ GREP_SECONDS = 30
 #: journalctls of one stream that run at one time.
 AT_ONCE = 4
 _OWN_FIELD, _IDENTIFIER = "_SYSTEMD_UNIT", "SYSLOG_IDENTIFIER"
-_FIELDS = ("__REALTIME_TIMESTAMP", "MESSAGE", SERVICE_FIELD, UNIT_FIELD, _OWN_FIELD)
+_FIELDS = ("__REALTIME_TIMESTAMP", "MESSAGE", SERVICE_FIELD, UNIT_FIELD, _OWN_FIELD, ID_FIELD, NUMBER_FIELD, LAST_FIELD)
 _WANTED = "|".join(f"{name}=(.*)\n" for name in _FIELDS)
 #: Fields of text, and after them the name of a binary one, or the empty line that ends an entry.
 _TEXT_FIELDS = re.compile(rf"(?:{_WANTED}|\w+=.*\n)*(?:(?P<binary>\w*)\n)?".encode())
-#: Characters of a line beyond which it is cut. Only a program that writes to journald itself can make one so long.
+#: Characters of an entry beyond which it is cut. Only a program that writes to journald itself can make one so long.
 _LINE_MAX = 64 * 1024
 
 
@@ -127,14 +128,19 @@ class EntryParser:
         label = (source.name, instance_of(name) or source.replica) if source else (PROXY, "")
         return self._labels.setdefault((service, unit), label)
 
-    def feed(self, data: bytes) -> list[Line]:
-        """Return the lines of the entries that are complete with these bytes. Raises ValueError."""
-        data, start, lines = self._rest + data, 0, list[Line]()
+    def feed(self, data: bytes) -> list[Line | Piece]:
+        """Return the entries that are complete with these bytes. Raises ValueError."""
+        data, start, lines = self._rest + data, 0, list[Line | Piece]()
         while (entry := _split_entry(data, start))[1]:
-            (moment, text, service, unit, own_unit), start = entry
+            (moment, text, service, unit, own_unit, line_id, number, is_last), start = entry
             key = service, unit or own_unit
             name, replica = self._labels.get(key) or self._find_label(*key)
-            lines.append((int(moment), name, replica, text.decode("utf-8", "replace")[:_LINE_MAX]))
+            if line_id.isalnum() and number.isdigit() and len(number) < 10 and len(text) <= PIECE_BYTES:
+                lines.append(
+                    Piece((int(moment), name, replica, ""), line_id.decode(), int(number), is_last == b"true", text)
+                )
+            else:
+                lines.append((int(moment), name, replica, text.decode("utf-8", "replace")[:_LINE_MAX]))
         self._rest = data[start:]
         return lines
 
@@ -152,8 +158,10 @@ async def _read_batch(output: asyncio.StreamReader, follows: bool) -> bytes:
         return end.partial
 
 
-async def _read(sources: Sequence[LogSource], words: Sequence[str], seconds: int) -> AsyncGenerator[list[Line], None]:
-    """Yield the lines that a journalctl prints within so many seconds of a processor; 0 is no limit. Raises OSError."""
+async def _read(
+    sources: Sequence[LogSource], words: Sequence[str], seconds: int
+) -> AsyncGenerator[list[Line | Piece], None]:
+    """Yield the entries that a journalctl prints in so many seconds of a processor; 0 is no limit. Raises OSError."""
     parser = EntryParser(sources)
     async with start_process(words) as process:
         with suppress(ProcessLookupError):  # it has ended already
@@ -173,9 +181,16 @@ async def _read(sources: Sequence[LogSource], words: Sequence[str], seconds: int
 
 
 async def _send(channel: Channel, sources: Sequence[LogSource], words: Sequence[str], seconds: int) -> None:
+    async def find(matches: Sequence[str]) -> list[Line | Piece]:
+        async with aclosing(_read(sources, [*build_command((), 0, 0, ""), *matches], 0)) as batches:
+            return [entry async for entries in batches for entry in entries]
+
+    joiner = Joiner(find)
     async with aclosing(_read(sources, words, seconds)) as batches:
-        async for lines in batches:
-            await channel.send(calls.OUTPUT, json.dumps(lines, separators=(",", ":")).encode())
+        async for entries in batches:
+            async with aclosing(joiner.join(entries)) as parts:
+                async for lines in parts:
+                    await channel.send(calls.OUTPUT, json.dumps(lines, separators=(",", ":")).encode())
 
 
 async def _send_tails(channel: Channel, call: ReadLogs, until: int, seconds: int) -> None:
