@@ -60,7 +60,7 @@ def test_machines_are_asked_for_folders_too() -> None:
     plan = service_plan([service], reports=[report("one"), report("two", volumes=("/srv/notes",))])
     assert plan.inspection is not None
     assert (plan.inspection.find(ListResources).folders, [one.key for one in plan.plan.volumes]) == (
-        ("/srv/notes",),
+        ("/etc/app", "/srv/media", "/srv/notes"),
         [("two", "/srv/notes")],
     )
 
@@ -105,8 +105,8 @@ def test_who_reads_a_folder_runs_where_it_is_written() -> None:
     assert data(service_plan([reader])) == {"reader": []}
 
 
-def test_replicas_have_their_own_data_unless_another_service_shares_them() -> None:
-    many = {**NOTES, "replicas": 2}
+def test_spread_replicas_have_their_own_data_unless_another_service_shares_them() -> None:
+    many = {**NOTES, "replicas": 2, "constraints": {"max_per_machine": 1}}
     assert "SeparateData=true" in service_plan([many]).units[1]["content"]
     assert "SeparateData" not in str(service_plan([many, {**NOTES, "name": "worker"}]).units)
 

@@ -156,3 +156,11 @@ def test_a_subvolume_goes_with_a_last_volume_whose_folder_was_wiped(
     other.rmdir()
     pool.remove_data(other)
     assert [*tmp_path.iterdir()] == []
+
+
+@pytest.mark.parametrize(
+    ("path", "is_of_system"),
+    [("/var/log", True), ("/etc/passwd", True), ("/lib/absent", True), ("/etc/absent", False), ("/srv", False)],
+)
+def test_which_paths_are_the_machines_own(path: str, is_of_system: bool) -> None:
+    assert storage.is_of_system(path) == is_of_system

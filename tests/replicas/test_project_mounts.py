@@ -130,7 +130,7 @@ def test_a_replica_is_free_until_it_writes_and_then_moves_with_its_files(project
     project.write({"app.conf": "one\n", "conf/rules": "everybody\n"})
     project.up(web=script(SERVE, expose=[8000], volumes=["./app.conf:/app.conf", "./conf:/www"]))
     project.flotilla("scale", "web=3")
-    assert (list_hosts(project), list_volumes(project)) == (project.lab.hosts, {})
+    assert (len(list_hosts(project)), list_volumes(project)) == (1, {})
     project.flotilla("scale", "web=1")
     drain()
     wait("the end of unused copies", 60, lambda: list_hosts(project, "volume ls") == list_hosts(project))
@@ -143,3 +143,37 @@ def test_a_replica_is_free_until_it_writes_and_then_moves_with_its_files(project
     project.up()
     assert run(project, "cat /app.conf /www/*") == ["mine", "staff", "upload"]
     assert [*list_volumes(project).values()] == list_hosts(project) * 2
+    project.flotilla("scale", "web=2")
+    (host,) = list_hosts(project)
+    assert project.lab.on(host, "docker exec shop-web-2 cat /www/upload").strip() == "upload"
+    check_paths_and_anonymous_volumes(project)
+
+
+def check_paths_and_anonymous_volumes(project: Project) -> None:
+    """Replace the services by one that writes below /etc, and by an agent on docker and on podman."""
+
+    def up(version: str, end: str = "exec sleep 9999", fails: bool = False) -> None:
+        writes = f"echo {version} >>/srv/cache/seen; echo {version} >>/bin/seen; {end}"
+        agent = script(writes, deploy={"mode": "global"}, volumes=["/srv/cache", "/bin", "/var/log:/logs"])
+        paths = ["/etc/shop-hole:/etc/hole", "/var/log:/logs", "/srv/shop-media:/media:ro"]
+        services = {"agent": agent, "hole": script("touch /etc/hole/list; exec sleep 9999", volumes=paths)}
+        project.write({"compose.yaml": json.dumps({"services": services})})
+        project.flotilla("up", fails=fails)
+
+    def read_agents() -> set[tuple[str, ...]]:
+        said = lab.on_all("docker exec shop-agent cat /srv/cache/seen /bin/seen")
+        return {tuple(text.split()) for text in said.values()}
+
+    lab = project.lab
+    project.flotilla("down", "--volumes", "--yes")
+    lab.on(lab.hosts[1], "mkdir -p /srv/shop-media; touch /srv/shop-media/film")
+    up("one")
+    listed = json.loads(project.flotilla("volume", "ls", "--format=json"))
+    assert [(one["name"], one["machine"]) for one in listed if "/" in one["name"]] == [("/etc/shop-hole", lab.hosts[1])]
+    up("two")
+    assert read_agents() == {("one", "two", "two")}, "what the image fills is new in each container"
+    up("broken", "exit 3", fails=True)
+    assert {words[:2] for words in read_agents()} == {("one", "two")}
+    project.flotilla("down", "--yes")
+    project.flotilla("volume", "rm", "--yes", "/etc/shop-hole")
+    lab.on(lab.hosts[1], "rm -r /srv/shop-media")

@@ -28,6 +28,7 @@ class Mounts:
     :ivar others: the mounts that ``volumes`` has no syntax for
     :ivar tmpfs: the options of each file system in memory, by its path
     :ivar origins: names of its volumes, each with what it stands for
+    :ivar required: the paths of the machine that are not to be made
     :ivar brought: what it gets of the project
     """
 
@@ -35,6 +36,7 @@ class Mounts:
     others: list[Mount] = dataclasses.field(default_factory=list)
     tmpfs: dict[str, str] = dataclasses.field(default_factory=dict)
     origins: list[tuple[str, str]] = dataclasses.field(default_factory=list)
+    required: list[str] = dataclasses.field(default_factory=list)
     brought: Brought = dataclasses.field(default_factory=Brought)
 
     @property
@@ -54,18 +56,19 @@ class Mounts:
         self.origins.append((volume, origin))
 
 
-def _judge_missing(mount: Model, name: str, project: Project, report: Report) -> None:
-    """A path that is not to be made. Only the file says so: in the model ``bind: {}`` means either, by version."""
+def _must_exist(mount: Model, name: str, report: Report) -> bool:
+    """Whether a path is not to be made. Only the file says so: in the model ``bind: {}`` means either, by version."""
     written = [one for one in report.source.entries(name, "volumes") if inner(one, ["target"]) == mount["target"]]
     asked = [inner(one, ["bind", "create_host_path"]) for one in (*written[-1:], mount)]
-    if "false" not in (str(value).lower() for value in asked):
-        return
-    source, place = str(mount["source"]), f"services.{name}.volumes"
+    return "false" in (str(value).lower() for value in asked)
+
+
+def _require(source: str, name: str, project: Project, mounts: Mounts, report: Report) -> None:
+    """Have machines asked for a path that is not to be made, or look for it in the project."""
     if source.startswith("/"):
-        hint = "restrict the service to machines that have it, with deploy.placement.constraints"
-        report.warn(place, f"create_host_path is ignored, so a machine without {source} gets an empty folder: {hint}")
+        mounts.required.append(os.path.normpath(source))
     elif not os.path.exists(project.path(source)):
-        report.refuse(place, f"{source} does not exist, and create_host_path is false: create it")
+        report.refuse(f"services.{name}.volumes", f"{source} does not exist, and create_host_path is false: create it")
 
 
 def _bind(mount: Model, name: str, project: Project, paths: ProjectPaths, report: Report) -> list[str]:
@@ -92,15 +95,12 @@ def _bind(mount: Model, name: str, project: Project, paths: ProjectPaths, report
     return []
 
 
-def _nameless(target: str, name: str, project: Project, mounts: Mounts, report: Report) -> None:
-    """A volume without a name. docker compose hands it on to the next container, and here it goes with its own."""
-    service, place = project.model["services"][name], f"services.{name}.volumes"
-    if SCRATCH.fullmatch(target):
+def _nameless(target: str, name: str, project: Project, mounts: Mounts) -> None:
+    """A volume without a name. That of a single replica gets one, and so is data."""
+    service = project.model["services"][name]
+    # with a name, replicas would write to the same
+    if SCRATCH.fullmatch(target) or (service.get("scale") or (service.get("deploy") or {}).get("replicas") or 1) > 1:
         mounts.others.append(Mount("", target.rstrip("/")))
-    elif (service.get("scale") or (service.get("deploy") or {}).get("replicas") or 1) > 1:
-        # with a name, replicas on one machine would write to the same
-        mounts.others.append(Mount("", target.rstrip("/")))
-        report.warn(place, f"data in {target} is lost when a container is replaced: name the volume to keep it")
     else:
         volume = f"{project.model['name']}_{name}_{word_of(target)}"
         mounts.keep(volume, target, f"{target} of service {name}")
@@ -117,7 +117,7 @@ def _volume(mount: Model, service: str, project: Project, mounts: Mounts, report
             " name: use a longer name",
         )
     if not source:
-        _nameless(target, service, project, mounts, report)
+        _nameless(target, service, project, mounts)
         return
     definition = (project.model.get("volumes") or {}).get(source) or {}
     name, driver, driver_opts = (
@@ -152,7 +152,8 @@ def read(name: str, project: Project, report: Report) -> Mounts:
         if mount["type"] == "bind" and not mount.get("source"):
             report.refuse(place, f"{mount['target']} has no source: specify the file or folder to mount")
         elif mount["type"] == "bind":
-            _judge_missing(mount, name, project, report)
+            if _must_exist(mount, name, report):
+                _require(str(mount["source"]), name, project, mounts, report)
             mounts.volumes += _bind(mount, name, project, paths, report)
         elif mount["type"] == "volume":
             _volume(mount, name, project, mounts, report)

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from ..messages.machine_calls import ListResources
 from ..messages.machine_requests import Image, MachineReport
@@ -14,11 +15,14 @@ from ..plan import ports
 from ..plan.errors import Conflict
 from ..plan.release import settled_services
 from ..spec import proxy as proxy_spec
+from ..spec.deployment import Deployment
+from ..spec.project_files import Entry
 from ..spec.proxy import Proxy
 from . import services
 from .config import Config
 from .extension import OURS
 from .report import Project, Report
+from .trees import Checkouts, describe_folder
 
 
 class ComposeProject:
@@ -39,6 +43,11 @@ class ComposeProject:
         if name and conflict.proxy in ("", named("ports")):
             return report.sentence(f"services.{name}.{conflict.key}".removesuffix("."), conflict.text)
         return conflict.text
+
+    def find_first_checkout(self, state: ClusterState) -> Entry:
+        """Return the owner and the mode of the folder from which the application's files were first deployed."""
+        before = Deployment.from_json(state.release.description)
+        return before.checkout if before and before.checkout else describe_folder(self.config.folder)
 
     def translate(
         self,
@@ -75,4 +84,5 @@ class ComposeProject:
                 for name in service.networks
             },
         )
-        return services.read(self._project, self.config.source, known)
+        checkouts = Checkouts(describe_folder(self.config.folder), self.find_first_checkout(state))
+        return services.read(replace(self._project, checkouts=checkouts), self.config.source, known)

@@ -77,9 +77,10 @@ class ProjectPaths:
         self.brought = Brought()
 
     def _read(self, source: str, place: str, hidden: Sequence[str] = ()) -> Tree:
-        key = (os.path.realpath(self._project.path(source)), *hidden)
+        path, checkouts = os.path.realpath(self._project.path(source)), self._project.checkouts
+        key = (path, checkouts, *hidden)
         if key not in self._project.trees:
-            self._project.trees[key] = read_tree(key[0], hidden)
+            self._project.trees[key] = read_tree(path, hidden, checkouts)
         for lost, example in self._project.trees[key].losses.items():
             hint = "if a program needs them, have its image or its command make them"
             self._report.warn(place, f"{source} is copied without {lost}, as of {example}: {hint}")

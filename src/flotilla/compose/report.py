@@ -12,7 +12,7 @@ import typing as t
 
 from ..messages.service_names import service_name
 from .source import Source
-from .trees import Tree
+from .trees import Checkouts, Tree
 
 #: What docker compose has made of the files, or a part of it.
 Model = t.Mapping[str, t.Any]
@@ -29,6 +29,7 @@ class Project:
     :ivar digests: hashes of build contexts by service, filled as they are needed: a context may be large
     :ivar volumes: names of those that the application has on the cluster already
     :ivar trees: the mounted files and folders that have been read, so that each is read once
+    :ivar checkouts: what gives these their owners and modes
     """
 
     model: Model
@@ -37,7 +38,8 @@ class Project:
     filled: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
     digests: dict[str, str] = dataclasses.field(default_factory=dict)
     volumes: t.Collection[str] = ()
-    trees: dict[tuple[str, ...], Tree] = dataclasses.field(default_factory=dict)
+    trees: dict[tuple[object, ...], Tree] = dataclasses.field(default_factory=dict)
+    checkouts: Checkouts = dataclasses.field(default_factory=Checkouts)
 
     def path(self, text: str) -> str:
         """Return the absolute path for one that is relative to the project's folder."""

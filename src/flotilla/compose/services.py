@@ -63,6 +63,7 @@ class Imported:
     :ivar external: names of the volumes that somebody else has made
     :ivar uncopied: for each volume whose folder has files that cannot be brought to it, the error that says so
     :ivar project_files: by the names of services; ``trees`` has their contents
+    :ivar required_paths: by the names of services, the paths of machines that are not to be made
     :ivar settings: ``backup`` and ``verify``, as far as the files have them
     :ivar retries: by the names of services
     """
@@ -78,6 +79,7 @@ class Imported:
     project_files: dict[str, list[ProjectFiles]]
     trees: dict[str, t.Sequence[Entry]]
     settings: dict[str, t.Any]
+    required_paths: dict[str, tuple[str, ...]]
     retries: dict[str, Retries | None]
 
 
@@ -146,6 +148,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
         project_files={project.named(name): one.brought.files for name, one in mounted.items()},
         trees={name: entries for one in mounted.values() for name, entries in one.brought.trees.items()},
         settings=settings,
+        required_paths={project.named(name): tuple(one.required) for name, one in mounted.items()},
         retries=retries,
     )
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import stat
 from collections.abc import Collection
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from ..spec.project_files import BYTES_MAX, DEPTH_MAX, ENTRIES_MAX, FILE, FOLDER, LINK, MODE_BITS, Entry, encode_content
 
@@ -33,7 +33,33 @@ class Tree:
     size: int = 0
 
 
-def _add(tree: Tree, path: str, name: str, hidden: Collection[str]) -> None:
+@dataclass(frozen=True)
+class Checkouts:
+    """The project's folder here, and in the checkout from which the application was first deployed."""
+
+    own: Entry = NEW_FOLDER
+    first: Entry = NEW_FOLDER
+
+    def translate(self, entry: Entry) -> Entry:
+        """Return an entry as the first checkout would have it, as far as its owner and mode are only this one's.
+
+        Where not everybody may read a file, its owner decides who can.
+        """
+        own, first = self.own, self.first
+        if (entry.uid, entry.gid) == (own.uid, own.gid) and entry.mode & stat.S_IROTH:
+            entry = replace(entry, uid=first.uid, gid=first.gid)
+        if entry.kind != LINK and entry.mode & stat.S_IWGRP == own.mode & stat.S_IWGRP:
+            entry = replace(entry, mode=entry.mode & ~stat.S_IWGRP | first.mode & stat.S_IWGRP)
+        return entry
+
+
+def describe_folder(path: str) -> Entry:
+    """Return the owner and the mode of a project's folder."""
+    found = os.stat(path)
+    return Entry("", FOLDER, found.st_mode & MODE_BITS, found.st_uid, found.st_gid)
+
+
+def _add(tree: Tree, path: str, name: str, hidden: Collection[str], checkouts: Checkouts) -> None:
     """Add what is at a path under this name, with all below it. Raises OSError, and ValueError beyond the limits."""
     found, content = os.lstat(path), b""
     kind = {stat.S_IFREG: FILE, stat.S_IFDIR: FOLDER, stat.S_IFLNK: LINK}.get(stat.S_IFMT(found.st_mode))
@@ -55,9 +81,10 @@ def _add(tree: Tree, path: str, name: str, hidden: Collection[str]) -> None:
         raise ValueError(f"it has more than {DEPTH_MAX} levels of folders")
     tree.size += len(content)
     text = encode_content(content)
-    tree.entries.append(Entry(name, kind, found.st_mode & MODE_BITS, found.st_uid, found.st_gid, text))
+    entry = Entry(name, kind, found.st_mode & MODE_BITS, found.st_uid, found.st_gid, text)
+    tree.entries.append(checkouts.translate(entry))
     for inner in sorted(os.listdir(path)) if kind == FOLDER and path not in hidden else ():
-        _add(tree, os.path.join(path, inner), os.path.join(name, inner), hidden)
+        _add(tree, os.path.join(path, inner), os.path.join(name, inner), hidden, checkouts)
 
 
 def _add_mount_points(tree: Tree, names: Collection[str]) -> None:
@@ -67,7 +94,7 @@ def _add_mount_points(tree: Tree, names: Collection[str]) -> None:
     tree.entries += [Entry(name, FOLDER, NEW_FOLDER.mode) for name in sorted(wanted - known)]
 
 
-def read_tree(path: str, hidden: Collection[str] = ()) -> Tree:
+def read_tree(path: str, hidden: Collection[str] = (), checkouts: Checkouts | None = None) -> Tree:
     """Return what is at an absolute path that has no links in it.
 
     :param hidden: paths below it at which something else is mounted; they are in the tree, but empty
@@ -79,7 +106,7 @@ def read_tree(path: str, hidden: Collection[str] = ()) -> Tree:
             tree.entries, tree.file = [NEW_FOLDER], os.path.basename(path)
         if tree.file and not stat.S_ISREG(mode):
             raise ValueError("it is a socket, pipe or device")
-        _add(tree, path, tree.file, hidden)
+        _add(tree, path, tree.file, hidden, checkouts or Checkouts())
     except OSError as error:
         if tree.entries or not isinstance(error, FileNotFoundError):
             return Tree(file=tree.file, error=f"{error.filename}: {error.strerror}")

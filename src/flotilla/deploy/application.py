@@ -80,8 +80,7 @@ class Application:
         deployment = replace(deployment, **settings)
         if errors := errors or find_misplaced(deployment) or validate(deployment, time.time()):
             raise RefusedError(errors)
-        deployment, of_images = with_image_volumes(deployment, images)
-        return deployment, [*warnings, *of_images]
+        return with_image_volumes(deployment, images), warnings
 
     def explain_ignored(self) -> list[str]:
         """Return a warning if secrets of the cluster are used in place of values that the user has."""
@@ -125,7 +124,14 @@ class Application:
         proxies = read_descriptions(Proxy, imported.proxies, errors)
         if errors:
             raise RefusedError(errors)
-        services = [replace(one, project_files=tuple(imported.project_files.get(one.name, ()))) for one in services]
+        services = [
+            replace(
+                one,
+                project_files=tuple(imported.project_files.get(one.name, ())),
+                required_paths=imported.required_paths.get(one.name, ()),
+            )
+            for one in services
+        ]
         services = [replace(one, retries=imported.retries.get(one.name)) for one in services]
         deployment = Deployment(
             self.name,
@@ -135,6 +141,7 @@ class Application:
             imported.external,
             imported.uncopied,
             imported.trees,
+            checkout=project.find_first_checkout(state) if imported.trees else None,
             **imported.settings,
         )
         return deployment, [*map(show_placeholders, (*imported.warnings, *project.config.warnings))]

@@ -45,6 +45,8 @@ class Resources:
     :ivar volumes: names of all but ``copies``, and those of the folders asked for that hold anything
     :ivar copies: names of the volumes with a project's files that the cluster has not recorded as data
     :ivar owners: for each volume that says so, the application that it was made for
+    :ivar existing: those of the folders asked for that exist, also as files or empty
+    :ivar system: those that are the machine's own: of a package, no folder, or behind a symbolic link
     """
 
     missing_programs: tuple[str, ...] = ()
@@ -53,6 +55,8 @@ class Resources:
     containers: tuple[ForeignContainer, ...] = ()
     copies: tuple[str, ...] = ()
     owners: Mapping[str, str] = field(default_factory=dict)
+    existing: tuple[str, ...] = ()
+    system: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

@@ -85,6 +85,17 @@ def _list_written_folders() -> set[str]:
     return {os.path.realpath(one) for one in sources if one and not re.fullmatch(SYSTEM_FOLDERS, one)}
 
 
+def is_of_system(path: str) -> bool:
+    """Return whether a path in the system's folders is a file, lies behind a link, or belongs to a package."""
+    if not re.fullmatch(SYSTEM_FOLDERS, path):
+        return False
+    if os.path.realpath(path) != path:
+        return True
+    if not os.path.isdir(path):
+        return os.path.exists(path)
+    return bool(shutil.which("dpkg-query")) and not run("dpkg-query", "--search", "--", path).returncode
+
+
 def _mount_point(path: Path) -> str:
     return str(next(one for one in (path, *path.parents) if os.path.ismount(one)))
 

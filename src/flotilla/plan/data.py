@@ -5,28 +5,31 @@
 """Which data each service has, and which services have to be on one machine for them. Pure.
 
 Placement, moves, standby copies and backups all take a service's data from :func:`data_mounts`.
-It depends on the description alone, so a unit's text is the same wherever its volumes are.
+It depends on the description alone, to which ``paths.py`` and ``replica_data.py`` add what machines have. So a unit's
+text is the same wherever its volumes are.
 """
 
 from __future__ import annotations
 
 import itertools
+import math
 import posixpath
 import re
 import zlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from ..common.network import allowed_values
-from ..common.unit.records import SYSTEM_FOLDERS
+from ..common.unit.glob import glob_match
+from ..common.unit.records import BUILT, SYSTEM_FOLDERS
 from ..messages.machine_requests import Image
 from ..messages.volumes import is_folder, outermost, overlaps
 from ..spec import standby
 from ..spec.container import Mount
 from ..spec.deployment import Deployment
-from ..spec.service import Service
+from ..spec.service import PathKind, Service
 
-#: Folders whose content programs make again.
+#: Folders whose anonymous volumes tie no service to a machine. They are handed on there, and get no name.
 SCRATCH = re.compile(
     r"((/var)?/(run|log|tmp|cache)|.*/(\.(tmp|temp|cache|next)|\.?venv|node_modules|__pycache__))(/.*)?"
     r"|.*/(tmp|temp|cache|next)"  # below an application's own folder of such a name anything may lie
@@ -39,19 +42,39 @@ def word_of(path: str) -> str:
     return word if path.isascii() else f"{word}-{zlib.crc32(path.strip('./').encode(errors='replace')):08x}"
 
 
-def machine_mounts(mounts: Iterable[Mount]) -> list[Mount]:
-    """Return a container's mounts of volumes that only its machine has, and of folders that are not the system's."""
-    found = (
-        replace(one, source=posixpath.normpath(one.source)) if is_folder(one.source) else one
-        for one in mounts
-        if one.source and one.is_on_machine
-    )
-    return [one for one in found if not re.fullmatch(SYSTEM_FOLDERS, one.source)]
+def name_anonymous_volume(application: str, service: str, folder: str) -> str:
+    """Return the name of the volume that a single replica gets for an anonymous one."""
+    return f"{application}_{service.removeprefix(f'{application.lower()}-')}_{word_of(folder)}"
+
+
+def is_in_system(name: str) -> bool:
+    """Return whether a name is a path where machines have files of their own, so that they have to be asked."""
+    return bool(re.fullmatch(SYSTEM_FOLDERS, name))
+
+
+def normalize(mount: Mount) -> Mount:
+    """Return a mount with its path as records have it."""
+    return replace(mount, source=posixpath.normpath(mount.source)) if is_folder(mount.source) else mount
+
+
+def list_disk_mounts(service: Service) -> list[Mount]:
+    """Return a service's mounts of named volumes and of paths on its machine's disks."""
+    return [normalize(one) for one in service.config.volumes if one.source and one.is_local]
+
+
+def machine_mounts(mounts: Iterable[Mount], data_paths: Collection[str] = ()) -> list[Mount]:
+    """Return a container's mounts of volumes that only its machine has, and of folders that are not the system's.
+
+    :param data_paths: those in the system's folders that are a service's
+    """
+    found = (normalize(one) for one in mounts if one.source and one.is_on_machine)
+    return [one for one in found if one.source in data_paths or not is_in_system(one.source)]
 
 
 def local_mounts(service: Service) -> list[Mount]:
     """Return those of a service's :func:`machine_mounts` that are on a disk."""
-    return [one for one in machine_mounts(service.config.volumes) if one.is_local]
+    data_paths = [path for path, kind in service.paths.items() if kind is PathKind.DATA]
+    return [one for one in machine_mounts(service.config.volumes, data_paths) if one.is_local]
 
 
 def holds_data(mount: Mount) -> bool:
@@ -69,34 +92,27 @@ def own_data(service: Service) -> list[str]:
     return [one.source for one in data_mounts(service)]
 
 
-def with_image_volumes(deployment: Deployment, images: Mapping[str, Image]) -> tuple[Deployment, list[str]]:
-    """Return the deployment with a name for each anonymous volume, and warnings where there can be none.
+def with_image_volumes(deployment: Deployment, images: Mapping[str, Image]) -> Deployment:
+    """Return the deployment with a name for each anonymous volume of a single replica, which makes it data.
 
-    These are each ``VOLUME`` of its images, and each entry of ``volumes`` that is only a folder. docker compose
-    hands such a volume on to the next container. Without a name it would go with the first one.
+    These are each ``VOLUME`` of its images, and each entry of ``volumes`` that is only a folder. Those of an image that
+    get no name are its service's ``image_volumes``.
     """
-    services, warnings = [], []
+    services = []
     for service in deployment.services:
         mounted = {one.target for one in service.config.mounts} | {one.target for one in service.project_files}
-        borrows = service.config.volumes_from
-        folders = [one.rstrip("/") for one in images.get(service.image, Image("")).volumes]
+        declared = [one.rstrip("/") for one in images.get(service.image, Image("")).volumes]
+        of_image = [one for one in declared if one not in mounted and not service.config.volumes_from]
         nameless = {one.rstrip("/").replace("%%", "%"): one for one in service.volumes if re.fullmatch("/[^:]+", one)}
-        folders = [*(one for one in folders if one not in mounted and not borrows), *nameless]
-        folders = [one for one in folders if not SCRATCH.fullmatch(one)]
-        if service.ends:
-            folders = []
-        elif service.is_global or (service.replicas or 1) > 1:
-            hint = "mount a volume there if it is to last"
-            warnings += [
-                f"service {service.name} loses what it writes to {one} at each update or move: {hint}"
-                for one in folders
-            ]
-            folders = []
-        prefix = f"{deployment.name}_{service.name.removeprefix(f'{deployment.name.lower()}-')}"
-        added = [f"{prefix}_{word_of(one)}:{one.replace('%', '%%')}" for one in folders]
+        is_single = not service.alone and (service.replicas or 1) == 1
+        folders = [one for one in (*of_image, *nameless) if is_single and not SCRATCH.fullmatch(one)]
+        added = [
+            f"{name_anonymous_volume(deployment.name, service.name, one)}:{one.replace('%', '%%')}" for one in folders
+        ]
         others = [one for one in service.volumes if one not in map(nameless.get, folders)]
-        services.append(replace(service, volumes=[*others, *added]) if added else service)
-    return replace(deployment, services=services), warnings
+        service = replace(service, volumes=[*others, *added]) if added else service
+        services.append(replace(service, image_volumes=tuple(one for one in of_image if one not in folders)))
+    return replace(deployment, services=services)
 
 
 def _belong_together(one: Service, other: Service) -> bool:
@@ -127,11 +143,16 @@ def groups(services: Iterable[Service]) -> list[list[Service]]:
     return list({id(group): group for group in group_of.values()}.values())
 
 
+def _read_metadata(service: Service) -> dict[str, set[str]]:
+    """Return the values that a service allows by key of metadata, without that for its built image."""
+    return allowed_values(text for text in service.constraints.metadata if not text.startswith(BUILT))
+
+
 def _intersect_metadata(group: Iterable[Service]) -> dict[str, set[str]]:
     """Map each key of metadata that a service of a group asks for to the values that suit all of them."""
     common: dict[str, set[str]] = {}
     for service in (one for one in group if one.replicas != 0):
-        for key, values in allowed_values(service.constraints.metadata).items():
+        for key, values in _read_metadata(service).items():
             common[key] = common.get(key, values) & values
     return common
 
@@ -155,8 +176,9 @@ def share_metadata(services: Sequence[Service]) -> list[Service]:
         metadata = tuple(sorted(f"{key}={value}" for key, values in common.items() for value in values))
         # of several replicas without data, only the first one is followed
         for one in (one for one in group if one.replicas in (None, 1) or (one.replicas and own_data(one))):
-            if allowed_values(one.constraints.metadata) != common:
-                found[one.name] = replace(one, constraints=replace(one.constraints, metadata=metadata))
+            if _read_metadata(one) != common:
+                of_image = (text for text in one.constraints.metadata if text.startswith(BUILT))
+                found[one.name] = replace(one, constraints=replace(one.constraints, metadata=(*metadata, *of_image)))
     return [found.get(service.name, service) for service in services]
 
 
@@ -168,6 +190,14 @@ def _list_needed(own: Sequence[str], of_group: Iterable[Sequence[str]]) -> tuple
     numbered = {name for name in own if "%i" in name}
     others = {name.replace("%i", "%i" if numbered & {*names} else "1") for names in of_group for name in names}
     return outermost([*own, *(others - {name.replace("%i", "1") for name in numbered})])
+
+
+def count_machines(service: Service) -> int:
+    """Return how many machines the replicas of a service need at least."""
+    replicas, limits = service.replicas or 1, service.constraints
+    if service.host_ports or any(glob_match(pattern, service.unit("1")) for pattern in limits.conflicts):
+        return replicas
+    return math.ceil(replicas / limits.max_per_machine) if limits.max_per_machine else 1
 
 
 def with_data(services: Sequence[Service]) -> list[Service]:
@@ -186,8 +216,8 @@ def with_data(services: Sequence[Service]) -> list[Service]:
             is_alone = len(group) == 1 and not (
                 seconds or service.constraints.machine_id or service.constraints.machine_of
             )
-            is_separate = is_alone and (service.replicas or 1) > 1 and any("%i" not in name for name in data)
-            # replicas that may share their volumes do, as under docker compose
+            is_apart = (service.replicas or 1) > 1 and (service.separate_data or count_machines(service) > 1)
+            is_separate = is_alone and is_apart and any("%i" not in name for name in data)
             is_separate = is_separate and not {*data} <= {*map(posixpath.normpath, service.concurrent_volumes)}
             if data:
                 found[service.name] = replace(
@@ -199,13 +229,3 @@ def with_data(services: Sequence[Service]) -> list[Service]:
                     has_single_data=any(overlaps(*pair) for pair in itertools.product(own[service.name], of_singles)),
                 )
     return [found.get(service.name, service) for service in services]
-
-
-def warn_of_separate_data(services: Iterable[Service]) -> list[str]:
-    """Return a warning for replicas that have one volume under docker compose, and are placed with one each here."""
-    return [
-        f"service {one.name}: its {one.replicas} replicas have separate data in {', '.join(one.data)} on each machine:"
-        " run one replica, share the data on one machine with concurrent_volumes, or use an nfs volume"
-        for one in services
-        if one.separate_data and one.compose_config
-    ]

@@ -29,7 +29,7 @@ from .release import Known, ReleasePlan, plan_release, plan_removal, plan_rollba
 from .validation import IMAGE, MOST_REPLICAS, validate
 
 #: The fields of a service that a client sends, beside the keys of ``service_list``.
-_OF_COMPOSE = ("compose_config", "project_files", "retries")
+_OF_COMPOSE = ("compose_config", "project_files", "retries", "required_paths", "image_volumes")
 _LONGEST_WAIT = 30 * 86400
 _TEXT_MAX = 256
 

@@ -99,9 +99,9 @@ def request_for(
     addresses, providers = _new_settings(deployment, state)
     of_proxies = sites or new_ports or addresses or providers
     needs_engine = plan.changes and any(engines.list_engine_dependent(one.config) for one in deployment.services)
-    if not (of_proxies or needs_engine or any(grown) or (plan.unknown_data and plan.changes)):
+    if not (of_proxies or needs_engine or any(grown) or (plan.unknown_data and plan.changes) or plan.asked_paths):
         return None
-    folders = tuple(filter(is_folder, plan.unknown_data))
+    folders = tuple(sorted({*filter(is_folder, plan.unknown_data), *plan.asked_paths}))
     return MachineRequest.of(
         ListResources(folders),
         *([IdentifyEngine()] if needs_engine else []),

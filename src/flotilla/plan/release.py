@@ -42,10 +42,25 @@ from ..spec.container import ContainerConfig, list_changes, map_texts
 from ..spec.deployment import Deployment
 from ..spec.request import Policy
 from ..spec.service import Service
-from . import backups, guards, network, ordering, ports, project_files, runs, schedules, sharing, standby, unchanged
+from . import (
+    backups,
+    guards,
+    network,
+    ordering,
+    paths,
+    ports,
+    project_files,
+    replica_data,
+    runs,
+    schedules,
+    sharing,
+    standby,
+    unchanged,
+)
 from .claims import compute_claims
-from .data import find_metadata_errors, warn_of_separate_data
+from .data import find_metadata_errors
 from .errors import Conflict
+from .mount_lines import list_mount_lines
 from .ownership import Pending
 from .render import files, replica, units
 from .validation import find_container_name_errors
@@ -68,6 +83,10 @@ _SHOWN_AS = {
     "joined_by": "namespaces",
     "data": "",
     "separate_data": "",
+    "shares_copies": "",
+    "paths": "",
+    "image_volumes": "",
+    "required_paths": "volumes",
     "may_leave_data": "",
     "has_single_data": "",
     "standby_seconds": "standby",
@@ -117,6 +136,8 @@ class ReleasePlan:
 
     :ivar volumes: records to make with it
     :ivar unknown_data: volumes and folders that it needs, and of which the cluster has no record
+    :ivar asked_paths: paths of machines that it mounts, and that these have to be asked about
+    :ivar mounts: what becomes of the files in each mount that is new or changed
     :ivar specs: the files with the specs that its units name
     :ivar rollback_to: the number of the release that it returns to, or 0
     :ivar versions: as in :class:`Known`, like ``new_files`` and ``reports``
@@ -131,6 +152,8 @@ class ReleasePlan:
     warnings: tuple[str, ...] = ()
     volumes: tuple[Volume, ...] = ()
     unknown_data: tuple[str, ...] = ()
+    asked_paths: tuple[str, ...] = ()
+    mounts: tuple[Change, ...] = ()
     specs: tuple[files.ClusterFile, ...] = ()
     conflicts: tuple[Conflict, ...] = ()
     rollback_to: int = 0
@@ -367,6 +390,9 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
         resolved,
         services=[staying.get(one.name) or _with_image(one, pins, deployment.name) for one in resolved.services],
     )
+    current = Deployment.from_json(state.release.description) or Deployment("")
+    of_paths = paths.plan_paths(resolved, current, state, known.reports or ())
+    resolved = replace(resolved, services=[staying.get(one.name, one) for one in of_paths.services])
     specs = _build_spec_files(resolved.services, deployment.name)
     templates = [name for name in known.versions if files.user_of_template(name)]
     names = (*(file.name for file in (*files.files_of(deployment), *specs)), *templates)
@@ -391,13 +417,13 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
     planner = VolumePlanner(resolved, state, known.reports, policy.new_volumes)
     unknown_data, volumes = planner.unknown(), planner.plan()
     without_standby, of_standby = standby.judge(resolved.services, state)
-    before = Deployment.from_json(state.release.description) if resolved.backup else None
-    without_backup, of_backup = backups.judge(resolved, before or Deployment(""))
+    without_backup, of_backup = backups.judge(resolved, current)
     return replace(
         plan,
         release=_with_certificates(plan.release, deployment, state),
         errors=(
             *find_metadata_errors(deployment.services),
+            *of_paths.errors,
             *volumes.errors,
             *runs.find_errors(resolved.services),
             *without_zone,
@@ -408,9 +434,11 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
             *guards.bypass_errors(deployment, state),
             *sharing.find_certificate_errors(deployment, state),
         ),
-        warnings=(*volumes.warnings, *of_standby, *of_backup, *warn_of_separate_data(resolved.services), *warnings),
+        warnings=(*volumes.warnings, *of_standby, *of_backup, *warnings),
         volumes=tuple(volumes.records),
         unknown_data=tuple(unknown_data),
+        asked_paths=tuple(sorted(of_paths.asked)),
+        mounts=list_mount_lines(resolved, current, state),
         specs=specs,
     )
 
@@ -461,33 +489,22 @@ def _data_errors(target: Deployment | None, state: ClusterState) -> list[str]:
     return []
 
 
-def _list_written_volumes(service: Service, state: ClusterState) -> list[str]:
-    """Return the volumes that a service writes to, with those that have become data since its release."""
-    recorded = {one.name for one in state.volumes}
-    return [*compute_claims(service).volumes, *sorted(recorded.intersection(service.unwritten_volumes))]
-
-
 def plan_scale(counts: Mapping[str, int], deployment: Deployment, state: ClusterState) -> ReleasePlan:
     """Plan other numbers of replicas for services of the current release, whose description is ``deployment``."""
-    scaled = [replace(one, replicas=counts[one.name]) for one in deployment.services if one.name in counts]
+    counted = [replace(one, replicas=counts.get(one.name, one.replicas)) for one in deployment.services]
+    scaled = [one for one in replica_data.settle(counted, deployment, state) if one.name in counts]
     errors = [f"service {one.name} is global or a job, and has no number of replicas" for one in scaled if one.alone]
-    errors += [
-        f"service {one.name} writes to {', '.join(held)}, which replicas on one machine would share and those"
-        " on others would not: set its replicas in its description if that is meant, or concurrent_volumes"
-        for one in scaled
-        if (one.replicas or 0) > 1 and not one.alone and (held := _list_written_volumes(one, state))
-        # replicas without separate data all run where the volumes are
-        if not all("%i" in name or (name in one.concurrent_volumes and not one.separate_data) for name in held)
-    ]
+    errors += [error for one in scaled for error in replica_data.find_scale_errors(one, deployment.name)]
     errors += [f"service {one.name}: {error}" for one in scaled for error in find_container_name_errors(one)]
     wanted = [_keep(unit) for unit in state.own_units if unit.service not in counts]
     wanted += [unit for one in scaled for unit in units.service_units(one, deployment.name, deployment.services)]
     services = [next((one for one in scaled if one.name == old.name), old) for old in deployment.services]
+    mounts = list_mount_lines(replace(deployment, services=services), deployment, state)
     deployment = replace(deployment, services=services)
     volumes = tuple(sorted({*state.release.volumes, *_own_volumes(deployment)}))
     base = replace(state.release, units=tuple(wanted), description=deployment.to_json(), volumes=volumes, monitor=0)
     plan = plan_units(base, state, rollback=True)
-    return replace(plan, errors=tuple(errors), specs=_build_spec_files(scaled, deployment.name))
+    return replace(plan, errors=tuple(errors), specs=_build_spec_files(scaled, deployment.name), mounts=mounts)
 
 
 def plan_secrets(deployment: Deployment, known: Known, policy: Policy) -> ReleasePlan:

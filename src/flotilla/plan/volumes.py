@@ -113,9 +113,12 @@ class VolumePlanner:
         pin = service.constraints.machine_id
         having = [one.machine for one in reports if name in one.get(ListResources).volumes]
         silent = sorted([*self._state.missing, *(one.name for one in reports if one.unreachable)])
-        if is_folder(name) and len(having) == len(reports) > 1 and not pin:
-            hint = "mount it read-only, or choose the machine with constraints.machine_id"
-            self._plan.warnings.append(f"all machines have files in {name}, and {service.name} takes any: {hint}")
+        if is_folder(name) and len(having) == len(reports) > 1 and not (pin or service.separate_data):
+            if not service.may_leave_data:
+                self._plan.errors.append(
+                    f"service {service.name} writes to {name}, and all machines have files there: mount it read-only,"
+                    " or choose the machine that has its data with constraints.machine_id"
+                )
         elif having:
             self._add(self._record(name, machine) for machine in having)
         elif silent and not (self._new_volumes or service.may_leave_data or self._is_present(pin)):

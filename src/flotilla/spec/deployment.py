@@ -63,6 +63,7 @@ class Deployment:
     :ivar external_volumes: names of volumes that somebody else has made, and that are never removed
     :ivar uncopied: for each volume that stands for a folder with files which cannot be brought to it, the error
     :ivar trees: the contents of its services' ``project_files``, by name
+    :ivar checkout: the owner and the mode that these have in place of those of the project's folder
     :ivar backup_file: the path of the cluster's file with the repository and its password; the planner adds it
     """
 
@@ -76,6 +77,7 @@ class Deployment:
     backup: BackupSettings | None = None
     verify: VerifySettings | None = None
     backup_file: str = ""
+    checkout: Entry | None = None
 
     @property
     def backup_settings(self) -> str:

@@ -11,8 +11,10 @@ from __future__ import annotations
 
 import dataclasses
 import functools
+import posixpath
 import re
 from collections.abc import Mapping, Sequence
+from enum import StrEnum
 
 from ..common.network import DRAIN_SECONDS, ETCD_ENDPOINT
 from .container import ContainerConfig, merge_configs
@@ -27,6 +29,17 @@ PORT = re.compile(
 )
 #: That of a job which has none of its own.
 TIME_LIMIT = "12h"
+
+
+class PathKind(StrEnum):
+    """What a path of the machine is to a service that mounts it."""
+
+    DATA = "data"
+    """A service writes to it, and all that mount it run where it is."""
+    COMMON = "common"
+    """Each machine has its own, which is not moved, saved or removed."""
+    SOUGHT = "sought"
+    """The same, but not all machines have it. They are asked again at each deployment."""
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -332,6 +345,10 @@ class Service:
     """What a compose file says of its containers, beyond the keys above."""
     project_files: Sequence[ProjectFiles] = ()
     """What its containers get of a compose project: files, folders, configs and secrets."""
+    required_paths: Sequence[str] = ()
+    """The paths of the machine in its ``volumes`` that are not made where they are missing."""
+    image_volumes: Sequence[str] = ()
+    """The folders at which its image has a ``VOLUME`` that stays anonymous."""
     retries: Retries | None = None
     """The limit that a compose file sets to its ``restart``."""
 
@@ -352,6 +369,12 @@ class Service:
     """Its volumes that hold only files of the project, and become data when a container writes to them."""
     separate_data: bool = False
     """Whether each replica has its own of these, on its own machine."""
+    shares_copies: bool = False
+    """Whether its replicas run on one machine for its ``unwritten_volumes``, and so see one another's first write."""
+    paths: Mapping[str, PathKind] = dataclasses.field(default_factory=dict)
+    """What each path of the machine that it mounts has turned out to be."""
+    machines: Sequence[str] = ()
+    """The ids of the machines that have the paths which it needs; none if all have."""
     may_leave_data: bool = False
     """Whether it starts without them when their machine is lost or drained."""
     has_single_data: bool = False
@@ -375,7 +398,10 @@ class Service:
             env_file=self.environment_files,
             # a bare number that is announced is for the cluster alone, which needs no published port
             ports=[parse_port(one) for one in self.ports if not (one.isdigit() and int(one) in self.announce)],
-            volumes=[parse_volume(one) for one in self.volumes],
+            volumes=[
+                dataclasses.replace(mount, must_exist=posixpath.normpath(mount.source) in self.required_paths)
+                for mount in map(parse_volume, self.volumes)
+            ],
             mem_limit=parse_size(self.resources.memory) if self.resources.memory else None,
             cpus=self.resources.cpus,
         )

@@ -515,8 +515,11 @@ services:
     assert plan.describe("web")["config"] == ContainerConfig(
         volumes=(Mount("", "/app/node_modules"), Mount("", "/tmp"))
     )
-    (lost,) = plan.warnings
-    assert "services.many.volumes: data in /data is lost when a container is replaced" in lost
+    assert [one.detail for one in plan.planned.plan.mounts if one.service != "shop-db"] == [
+        "/data  kept through updates unless the image fills it, not moved, not backed up",
+        "/app/node_modules  kept through updates unless the image fills it, not moved, not backed up",
+        "/tmp  not kept",
+    ]
 
 
 def test_the_volume_of_an_image_is_kept_as_an_anonymous_one_is(files: Files) -> None:
@@ -525,8 +528,8 @@ def test_the_volume_of_an_image_is_kept_as_an_anonymous_one_is(files: Files) -> 
     assert implied.planned.units == written.planned.units
     assert implied.planned.specs["shop-db"].config.volumes == (Mount("shop_db_data", "/data"),)
     assert "Data=" not in str(files.read(text, "services: {db: {tmpfs: ['/data:size=1m']}}", images=said).planned.units)
-    (lost,) = files.read(text, "services: {db: {scale: 2}}", images=said).warnings
-    assert lost.startswith("service shop-db loses what it writes to /data at each update or move")
+    of_data, _of_tmp = files.read(text, "services: {db: {scale: 2}}", images=said).planned.plan.mounts
+    assert of_data.detail.startswith("/data  kept through updates")
 
 
 def test_one_folder_is_one_folder(files: Files) -> None:
@@ -583,8 +586,9 @@ def test_absolute_paths_beside_the_compose_file(files: Files) -> None:
 
 def test_replicas_with_a_volume_are_told_of(files: Files) -> None:
     text = "services: {a: {image: x, deploy: {replicas: 3}, volumes: ['up:/up']}}\nvolumes: {up: }"
-    assert "service shop-a: its 3 replicas have separate data in shop_up on each" in files.read(text).warnings[0]
-    assert files.read(text, "volumes: {up: {driver_opts: {type: nfs}}}").warnings == []
+    assert "shared by its replicas, which run on one machine" in files.read(text).planned.plan.mounts[0].detail
+    (line,) = files.read(text, "volumes: {up: {driver_opts: {type: nfs}}}").planned.plan.mounts
+    assert line.detail == "shop_up:/up  on a file server, shared by all machines, not backed up"
 
 
 def test_what_keeps_a_folder_in_git_is_no_data(files: Files) -> None:

@@ -154,12 +154,13 @@ def test_a_rollback_does_not_leave_written_files_behind(files: Files) -> None:
     assert "leave its data in shop_conf" in "".join(plan_rollback(read_only.plan.release, state).errors)
 
 
-def test_scale_adds_no_replicas_that_would_lack_written_files(files: Files) -> None:
+def test_scale_adds_replicas_that_share_written_files(files: Files) -> None:
     state = make_written_state(plan(files, {"web": ["./conf:/c"]}))
     deployment = Deployment.from_json(state.release.description)
     assert deployment
-    assert plan_scale({"shop-web": 2}, deployment, replace(state, volumes=())).errors == ()
-    assert "writes to shop_conf" in "".join(plan_scale({"shop-web": 2}, deployment, state).errors)
+    scaled = plan_scale({"shop-web": 2}, deployment, state)
+    assert scaled.errors == ()
+    assert all(("X-Flotilla", "SharedIfWritten", "true") in unit.options for unit in scaled.release.units)
 
 
 @pytest.mark.parametrize("volume", ["blog_conf", "shop_old_conf"])
@@ -167,3 +168,32 @@ def test_files_are_delivered_only_into_a_volume_of_their_application(volume: str
     config = ContainerConfig(volumes=(Mount(volume, "/c", read_only=True),))
     web = Service(name="web", image="x", compose_config=config, project_files=[ProjectFiles("./conf", "t", volume)])
     assert "is not named after" in "".join(validate(Deployment("shop", [web], trees={"t": [TOP]}), 0))
+
+
+def test_replicas_with_a_writable_path_run_together(files: Files) -> None:
+    text = "services: {web: {image: x, scale: 2, volumes: ['./conf:/c']}}"
+    planned = files.read(text).planned
+    assert {"Affinity=shop-web@.service", "SharedIfWritten=true"} <= list_lines(planned)
+    assert [one.detail for one in planned.plan.mounts] == [
+        "./conf:/c  kept once it is written to, shared by its replicas, which run on one machine (:ro spreads them)"
+    ]
+    apart = files.read(text, "services: {web: {deploy: {placement: {max_replicas_per_node: 1}}}}").planned
+    assert "SharedIfWritten=true" not in list_lines(apart)
+
+
+def test_another_checkout_of_the_same_files_is_no_change(files: Files) -> None:
+    def read_files(folder_mode: int, file_mode: int, **cluster: Any) -> Planned:
+        for path, mode in (("", folder_mode), ("conf", folder_mode), ("conf/rules", file_mode)):
+            (files.folder / path).chmod(mode)
+        return plan(files, {"db": ["./conf:/c:ro"]}, **cluster)
+
+    first = read_files(0o755, 0o644)
+    assert read_files(0o775, 0o664, current=first.plan.release).files == first.files
+    for modes in ((0o755, 0o664), (0o755, 0o755), (0o755, 0o600)):
+        assert read_files(*modes, current=first.plan.release).files != first.files, "somebody has set this mode"
+
+
+@pytest.mark.parametrize(("uid", "mode", "seen"), [(1001, 0o644, 1000), (472, 0o644, 472), (1001, 0o600, 1001)])
+def test_only_the_owner_of_the_checkout_stands_for_that_of_the_first(uid: int, mode: int, seen: int) -> None:
+    checkouts = trees.Checkouts(Entry("", FOLDER, 0o755, 1001, 1001), Entry("", FOLDER, 0o755, 1000, 1000))
+    assert checkouts.translate(Entry("a", mode=mode, uid=uid, gid=uid)) == Entry("a", mode=mode, uid=seen, gid=seen)

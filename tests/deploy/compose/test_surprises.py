@@ -216,9 +216,13 @@ def test_an_external_volume_has_to_be_on_a_machine(files: Files) -> None:
 def test_a_path_that_is_not_to_be_made(files: Files, bind: str, must_exist: bool) -> None:
     """In the model, "bind": {} says "do not make it" with docker compose 2.26, and "make it" with 5.5."""
     text = f"services: {{a: {{image: x, volumes: ['/o:/o', {{type: bind, source: /data, target: /d, bind: {bind}}}]}}}}"
-    plan = files.read(text)
+    plan = files.read(text, reports=[report("c-01"), report("c-02", existing=("/data",))])
     assert plan.services[0]["volumes"] == ["/o:/o", "/data:/d"]
-    assert told(plan) == ["shop/0.yaml: services.a.volumes"] * must_exist
+    assert [one.must_exist for one in plan.planned.specs["shop-a"].config.volumes] == [False, must_exist]
+    assert ("MachineIn=c-02" in plan.planned.units[1]["content"]) == must_exist
+    assert ["needs /data, which is not to be created" in error for error in files.read(text).errors] == [
+        True
+    ] * must_exist
     problems = files.read(text.replace("/data", "./data")).errors
     assert ["./data does not exist" in problem for problem in problems] == [True] * must_exist
 

@@ -46,3 +46,28 @@ def test_a_replica_that_is_made_again_goes_to_the_data_that_no_other_has(holder:
     assert [one.target.machine for one in plan(image.to_scheduler_input()) if one.name == WEB and one.target] == [
         machine
     ]
+
+
+def place(text: str, targets: dict[str, str], records: list[Volume]) -> list[str]:
+    """Return the machines of two replicas on a cluster of three."""
+    image, names = ClusterRecords(Keys("/fleet/")), (WEB, "web@2.service")
+    image.units |= {name: Unit(name, tuple(parse_unit(text)), LAUNCHED) for name in names}
+    image.targets |= {name: Target(machine) for name, machine in targets.items()}
+    image.presence |= {name: Machine(name) for name in "abc"}
+    image.volumes |= {one.key: one for one in records}
+    for _round in range(2):  # a replica first leaves its machine
+        image.targets |= {one.name: one.target for one in plan(image.to_scheduler_input()) if one.target}
+    return [image.targets[name].machine for name in names]
+
+
+@pytest.mark.parametrize(
+    ("mark", "written", "machines"),
+    [("SharedIfWritten=true", "c", "cc"), ("SharedIfWritten=true", "bc", "bc"), ("", "c", "bc")],
+)
+def test_replicas_that_share_files_meet_at_the_first_write(mark: str, written: str, machines: str) -> None:
+    records = [Volume("conf", machine, "shop", used=True) for machine in written]
+    assert place(f"{TEXT}{mark}\n", {WEB: "b", "web@2.service": "c"}, records) == list(machines)
+
+
+def test_replicas_run_only_on_the_machines_that_they_name() -> None:
+    assert sorted(place("[X-Fleet]\nMachineIn=b\nMachineIn=c\n", {WEB: "a"}, [])) == ["b", "c"]

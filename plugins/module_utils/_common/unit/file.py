@@ -273,6 +273,7 @@ class Requirements:
 
     machine_id: str = ""
     metadata: tuple[tuple[str, tuple[str, ...]], ...] = ()
+    machines: tuple[str, ...] = ()  # ids of those that it may run on; none: any
     peers: tuple[str, ...] = ()
     conflicts: tuple[str, ...] = ()
     replaces: tuple[str, ...] = ()
@@ -315,6 +316,7 @@ _CPU = "CPUReservation"
 _SPREAD = "SpreadBy"
 _AFFINITY = "Affinity"
 _MOST = "MaxPerMachine"
+_AMONG = "MachineIn"
 _STICKY = "Sticky"
 _ANEW = "anew"
 _DATA_ON = "DataOn"
@@ -327,7 +329,7 @@ _ROLLING = "RollingUpdate"
 _UPDATE = "UpdateBy"
 _OURS = (
     *(_MEMORY, _CPU, _SPREAD, _AFFINITY, _MOST, _STICKY, _DATA_ON, _DATA, _SEPARATE),
-    *(_STANDBY, _START_FIRST, _PARTITION, _ROLLING, _UPDATE),
+    *(_AMONG, _STANDBY, _START_FIRST, _PARTITION, _ROLLING, _UPDATE),
 )
 _KNOWN = frozenset(_MACHINE_ID + _METADATA + _PEERS + _CONFLICTS + _REPLACES + _GLOBAL + _OURS)
 _PARTS = {"docker.service": (ENGINE, DISK), "docker.socket": (ENGINE, DISK), "flotilla-supervisor.service": (NETWORK,)}
@@ -439,6 +441,7 @@ def _requirements(values: dict[str, list[str]], parts: frozenset[str] = frozense
     return Requirements(
         machine_id=machine_ids[0] if machine_ids else "",
         metadata=tuple(metadata.items()),
+        machines=_merged(values, (_AMONG,)),
         peers=_merged(values, _PEERS),
         conflicts=_globs(values, _CONFLICTS),
         replaces=_merged(values, _REPLACES),

@@ -68,7 +68,7 @@ class Progress(Messages):
             super().planned(plan)
         elif plan.warnings:
             err(f"{len(plan.warnings)} warning{'s' * (len(plan.warnings) > 1)}: see them with --dry-run")
-        for change in plan.changes:
+        for change in (*plan.changes, *(plan.mounts if plan.changes else ())):
             tell(f"{change.action:<6}  {self._name(change.service)}  {change.detail}".rstrip())
 
     def _line(self, change: Change, progress: ServiceProgress) -> str:

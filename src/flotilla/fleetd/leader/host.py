@@ -106,6 +106,8 @@ class Host:
             return "is being drained"
         if needs.machine_id and needs.machine_id not in (self.machine.id, self.machine.id[:8]):
             return f"is not machine {needs.machine_id}"
+        if needs.machines and self.machine.id not in needs.machines:
+            return "lacks a path that it mounts"
         for key, values in needs.metadata:
             if self.machine.metadata.get(key) not in values and not key.startswith(BUILT):
                 return f"lacks metadata {' or '.join(f'{key}={value}' for value in values)}"

@@ -25,13 +25,18 @@ def tie_to_written(
 ) -> Mapping[str, Unit]:
     """Return the units, each as if its ``Data=`` also named the recorded volumes of its ``data_if_written``.
 
-    A unit that has never run, as after a scale to 0 or a rollback, gets those that no other unit has.
+    Replicas that share them all go to the machine of the first write. Of the others, a unit that has never run, as
+    after a scale to 0 or a rollback, gets those that no other unit has.
     """
     if not (candidates := sorted(name for name, one in units.items() if one.data_if_written)):
         return units
     index, tied, new, taken = VolumeIndex(volumes.values()), {}, [], set[str]()
     for unit in (units[name] for name in candidates):
-        if not (own := targets.get(unit.name, Target()).last_machine):
+        own = targets.get(unit.name, Target()).last_machine
+        shared = [name for name in unit.data_if_written if unit.mark("SharedIfWritten") and index.named(name)]
+        if index.locate(shared, own, application=unit.application).machine:
+            tied[unit.name] = _tie(unit, shared, is_separate=False)
+        elif not own:
             new.append(unit)
         elif written := [name for name in unit.data_if_written if index.locate([name], own, own_only=True).machine]:
             tied[unit.name] = _tie(unit, written, unit.needs.separate_data or not unit.needs.data)

@@ -20,7 +20,7 @@ from ...messages.image_names import is_kept_name
 from ...messages.protection import without_credentials
 from ...spec.container import ContainerConfig, Mount, Port, Ulimit
 from ...spec.deployment import Deployment
-from ...spec.project_files import ProjectFiles
+from ...spec.project_files import Entry, ProjectFiles
 from ...spec.protection import BackupSettings, VerifySettings
 from ...spec.proxy import HTTP, HTTPS, Acme, Listen, Proxy
 from ...spec.replica import SECRET_PREFIX, PlacedFile
@@ -230,7 +230,7 @@ def _judge_restic(variables: Mapping[str, object], _context: Context) -> Iterabl
 
 #: For each kind of section, the rules of the keys that a deployer may give.
 RULES: Mapping[type, Mapping[str, Rule]] = {
-    Deployment: _allow("name services proxies external_volumes uncopied trees backup backup_file verify"),
+    Deployment: _allow("name services proxies external_volumes uncopied trees backup backup_file verify checkout"),
     Service: {
         **_allow(
             "replicas is_global announce endpoint_mode internal etcd files schedule time_limit secret_environment"
@@ -238,12 +238,14 @@ RULES: Mapping[type, Mapping[str, Rule]] = {
             " concurrent_volumes overwrite_files pull restart_unhealthy restart start_timeout drain_timeout"
             " stop_timeout wait_for_ports monitor namespaces project_files retries"
         ),
+        **_allow("required_paths image_volumes"),
         # these are judged as part of Service.config
         **_allow("command ports environment environment_files volumes arguments compose_config"),
         # no request may have these
         **_allow(
             "placed_files namespace_unit joined_by adopted_hostnames affinity data unwritten_volumes separate_data"
             " may_leave_data has_single_data standby_seconds pinned_image file_groups time_zone"
+            " shares_copies paths machines"
         ),
         "name": _judge_name,
         "image": _judge_image,
@@ -301,6 +303,7 @@ RULES: Mapping[type, Mapping[str, Rule]] = {
         "file": _needs("path", _PART),
         "parts": _judge_files,
     },
+    Entry: _allow("path kind mode uid gid content"),
     PlacedFile: {**_allow("path"), "parts": _judge_files},
     File: _allow("path content mode"),
     Health: _allow("command from_image interval timeout retries start_period"),

@@ -116,6 +116,7 @@ def _fleet(service: Service, runs: Runs) -> list[tuple[str, str]]:
         options = [("MachineID", constraints.machine_id)] if constraints.machine_id else []
         options += [("MachineOf", constraints.machine_of)] if constraints.machine_of else []
     options += _metadata(service)
+    options += [("MachineIn", machine) for machine in service.machines]
     conflicts = list(constraints.conflicts)
     # Two replicas cannot have one port of a machine; one that is tied to a machine is the only one.
     if service.host_ports and not service.alone and not constraints.machine_id:
@@ -124,6 +125,7 @@ def _fleet(service: Service, runs: Runs) -> list[tuple[str, str]]:
     if not service.is_global:
         options += [("SpreadBy", constraints.spread_by)] if constraints.spread_by else []
         options += [("Affinity", service.affinity)] if service.affinity and (service.replicas or 1) == 1 else []
+        options += [("Affinity", service.unit(""))] if service.shares_copies else []
         options += [("MaxPerMachine", str(constraints.max_per_machine))] if constraints.max_per_machine else []
         options += _data(service)
         options += _moves(runs)
@@ -171,6 +173,7 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> Se
     marks = []
     if service.unwritten_volumes and not service.is_global and service.constraints.sticky is not False:
         marks.append(("DataIfWritten", " ".join(service.unwritten_volumes)))
+        marks += [("SharedIfWritten", "true")] if service.shares_copies else []
     # what the leader brings to all machines, as no registry has it
     marks += [("Pinned", service.pinned_image)] if is_kept_name(service.pinned_image) else []
     marks += [] if service.restart_unhealthy else [("RestartUnhealthy", "false")]
@@ -217,4 +220,5 @@ def beside(service: Service) -> Sections:
     """Return the section that places a sidekick on the machine of its replica."""
     if not service.is_global:
         return {"X-Fleet": [("MachineOf", service.unit("%i")), *_moves(decide(service))]}
-    return {"X-Fleet": [("Global", "true"), *_metadata(service)]}
+    among = (("MachineIn", machine) for machine in service.machines)
+    return {"X-Fleet": [("Global", "true"), *_metadata(service), *among]}
