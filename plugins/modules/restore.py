@@ -15,8 +15,9 @@ description:
   - For an application with a standby it ends when that has a copy of the new data, and fails if none can be made.
   - With O(time), or with a volume as O(source), it restores that copy once. Otherwise it acts only if the application
     has lost data, or their machine is away.
-  - It warns of each password that has changed since the copy was made, also in check mode. If a service that
-    writes to these data has that password, it restores them and then fails, as services may be unable to log in.
+  - A secret that is the password of a database goes back to its value in the backup. It warns of each other password
+    that has changed since the copy was made, also in check mode. If a service that writes to these data has that
+    password, it restores them and then fails, as services may be unable to log in.
   - Run it on one machine of the cluster, with C(run_once).
 options:
   application:

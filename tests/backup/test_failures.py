@@ -18,6 +18,7 @@ from support.lab import Lab
 from support.shop_with_data import DESCRIBED, IDLE, ODD_FILES, Shop
 
 from flotilla.node.restic import CACHE
+from flotilla.store.keys import Keys
 
 NOTES = {"db": {**IDLE, "volumes": ["data:/data"]}}
 
@@ -88,13 +89,26 @@ def test_a_repository_that_is_gone_full_or_damaged_costs_no_row(saved: Shop, ser
         assert "Nothing was replaced" in saved.flotilla("restore", "--yes", fails=True)
         assert "give backup another target" in saved.flotilla("verify", fails=True)
     assert not saved.records()["shop_data"]["last_backup"]
-    deploy(saved, server, target=f"{server.settings['target']}/other")
+    saved.flotilla("secret", "set", "DB_PASSWORD=first-login", "API_KEY=first-key")
+    db = {**NOTES["db"], "environment": {"PASSWORD": "${DB_PASSWORD}", "KEY": "${API_KEY}"}}
+    saved.describe({"db": db}, backup={**server.settings, "target": f"{server.settings['target']}/other"})
+    saved.up()
     saved.flotilla("backup")
+    look = "cat /data/rows; echo $PASSWORD $KEY"
+
+    saved.flotilla("secret", "set", "DB_PASSWORD=second-login", "API_KEY=second-key")
+    assert "DB_PASSWORD goes back" in saved.flotilla("restore", "--yes")
+    assert saved.sh("db", look).split() == ["first", "second", "first-login", "second-key"]
 
     saved.flotilla("down", "--volumes", "--yes")
-    saved.flotilla("restore", "--yes")  # before its first start, on a cluster that does not know it
-    saved.up()
-    assert saved.sh("db", "cat /data/rows").split() == ["first", "second"]
+    saved.flotilla("secret", "rm", "--yes", "DB_PASSWORD", "API_KEY")
+    saved.lab.etcdctl(f"del {Keys().cluster}")  # it is a new cluster now
+    assert "of another cluster" in saved.flotilla("restore", "--yes")
+    assert saved.sh("db", look).split() == ["first", "second", "first-login", "first-key"]
+    assert "up to date" in saved.up()
+    assert not any("first-login" in text for text in saved.lab.on_all("journalctl --output=cat").values())
+    saved.flotilla("down", "--volumes", "--yes")
+    saved.flotilla("secret", "rm", "--yes", "DB_PASSWORD", "API_KEY")
 
 
 def test_a_dump_and_the_files_beside_it_outlast_a_record_that_cannot_be_read(

@@ -57,8 +57,9 @@ from flotilla.messages.protection import Backup, BackupList, SavedVolume
 from flotilla.messages.releases import Application, Release
 from flotilla.messages.verdict import Finding, Verdict
 from flotilla.messages.volumes import StoredSnapshot
+from flotilla.node import saved_release
 from flotilla.runtime.link import Link, MachineCall
-from flotilla.store.files import Cipher, FileStore
+from flotilla.store.files import Cipher, File, FileStore
 from flotilla.store.model import UnitState, encode_record
 
 T = TypeVar("T")
@@ -101,6 +102,8 @@ class ReleaseCluster:
         self.obstacles: dict[str, str] = {}
         self.restored_into_pool: set[str] = set()
         self.backups: list[Backup] = []
+        self.archives: dict[str, dict[str, bytes]] = {}
+        """The files of each release that a backup has saved."""
         self.unpooled: set[str] = set()
         """The volumes that can have no snapshot."""
         self.verdict = Verdict(Finding.PROVED, "the files are from one moment")
@@ -285,6 +288,8 @@ class ReleaseCluster:
                 return Backup(1, "snapshot", tuple(saved))
             case volume_calls.PrepareFreeze():
                 return dict.fromkeys(self.unpooled.intersection(call.written), False)
+            case data.ReadSecrets():
+                return self._cipher.seal(File(call.file_name, self.archives[call.snapshot][saved_release.SECRETS]))
             case data.CommitBackup():
                 self.backups.append(call.backup)
             case data.InstallVolumes(plan, dry_run=False):
@@ -297,6 +302,10 @@ class ReleaseCluster:
         await self._begin(kind := (letter, call.name, is_last))
         if kind in self.failures or report.errors:
             return replace(report, errors=report.errors or (self.failures[kind],))
+        if isinstance(call, data.SaveRelease):
+            members = saved_release.read_members(self.store.files, call.application, call.number)
+            self.archives[call.token] = {path: content async for path, content in members}
+            return report.with_result(data.SaveRelease, call.token)
         return report.with_result(type(call), self._pretend(letter, call))
 
     async def _work_on(self, letter: str, call: Call[Any], report: MachineReport) -> MachineReport:

@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 import itertools
 import json
@@ -13,23 +14,44 @@ import os
 import shutil
 import stat
 import subprocess
+import sys
 import tarfile
 import time
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from ctl_runner import FLEET
 from support import debian
 from support.restic_repository import create_repository
 
+from flotilla.common.layout import installed
+from flotilla.etcd import Etcd, op_put
+from flotilla.fleetd.cluster import remote_exec
 from flotilla.fleetd.data.users import RefusedError
 from flotilla.fleetd.protection.restore_plan import choose_backup
-from flotilla.messages.data_calls import CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
+from flotilla.fleetd.releases.secrets import SecretStore
+from flotilla.messages.data_calls import (
+    CheckRepository,
+    CommitBackup,
+    Dump,
+    ListBackups,
+    ReadSecrets,
+    SaveRelease,
+    SaveVolumes,
+)
 from flotilla.messages.errors import CtlError
+from flotilla.messages.machine_calls import decode_report, encode_request
+from flotilla.messages.machine_requests import MachineRequest
 from flotilla.messages.protection import LIVE, Backup, BackupList, OperationRequest, SavedVolume
+from flotilla.messages.releases import Release
 from flotilla.messages.verdict import Finding, Verdict
 from flotilla.messages.volumes import Volume
 from flotilla.node import backups, changed_files, dumps, frozen, restic, volume_tasks
+from flotilla.plan.secrets import Secret, Secrets
+from flotilla.store.files import Cipher, FileStore
+from flotilla.store.keys import Keys
+from flotilla.store.model import encode_record
 
 DAY = 86400
 DOCKER = """#!/bin/sh
@@ -94,6 +116,60 @@ def test_files_are_saved_although_an_earlier_snapshot_cannot_be_read(repository,
     saved = repository.save_files({"data": volume}, "token", ())
     parent = json.loads(repository.restic("cat", "snapshot", saved)).get("parent")
     assert ([parent[:8]] if parent else []) == others, "unchanged files are not read again"
+
+
+NODE = """#!{python} -IS
+import pathlib, sys
+sys.path.insert(0, "{source}")
+from flotilla.cli.node import entry
+from flotilla.node import etcdctl
+from flotilla.store.files import Cipher
+etcdctl.SETTINGS, Cipher.__init__.__defaults__ = "{folder}/fleet.conf", (pathlib.Path("{folder}/key"),)
+entry()
+"""
+
+
+def test_a_machine_saves_a_release_from_etcd_and_returns_its_secrets_encrypted(repository, tmp_path, etcd_process):
+    """The program is started as fleetd does it, and by its first line has no library."""
+    (node := tmp_path / "node").write_text(NODE.format(python=sys.executable, source=FLEET, folder=tmp_path))
+    node.chmod(0o755)
+    (tmp_path / "key").write_text("of the files")
+    (tmp_path / "fleet.conf").write_text(f"etcd_servers={etcd_process.url}\netcd_key_prefix=/{tmp_path.name}/\n")
+    cipher, known = Cipher(tmp_path / "key"), Secrets({"KEY": Secret("a password", "1")})
+
+    async def store_release():
+        files = FileStore(Etcd([etcd_process.url], timeout=30), Keys(f"/{tmp_path.name}/"), cipher)
+        await SecretStore(files).write("shop", known, 0)
+        await files.etcd.txn([], [op_put(files.keys.release("shop", 1), encode_record(Release()))])
+        await files.etcd.close()
+
+    def ask(call):
+        body = encode_request(MachineRequest.of(call))
+        words = remote_exec.command(remote_exec.Request("machine", "", body=json.dumps(body)))
+        words = [str(node) if word == installed().node else word for word in words[1:] if not word.startswith("--")]
+        variables = {**repository.environment, "RESTIC_CACHE_DIR": restic.CACHE}
+        files = {"settings": json.dumps({"location": repository.location, "environment": variables})}
+        given = json.dumps({"request": body, "files": files})
+        done = subprocess.run(words, input=given, capture_output=True, text=True, check=False)
+        assert (done.returncode, "a password" in done.stdout) == (0, False), done.stderr
+        report = decode_report(json.loads(done.stdout))
+        assert not report.errors
+        return report.get(type(call))
+
+    asyncio.run(store_release())
+    asked = ReadSecrets("settings", "shop", ask(SaveRelease("settings", "shop", "token", 1)))
+    saved = json.loads(cipher.open(asked.file_name, ask(asked).encode()).content)
+    assert saved["secrets"]["KEY"]["secret"]["value"] == "a password"
+
+
+def test_a_release_lasts_as_long_as_its_backup(repository, tmp_path):
+    parts = []
+    for days_ago in (50, 40, 0):
+        parts.append(save_part(repository, tmp_path, days_ago).backup.volumes[0].snapshot)
+        call = save_part(repository, tmp_path, days_ago)
+        backup = replace(call.backup, saved_release=parts[-1])
+        assert not backups.commit_backup(repository, replace(call, backup=backup))
+    assert {part.id for part in repository.read().parts}.intersection(parts) == {*parts[1:]}
 
 
 def play_listing(folder, stored):

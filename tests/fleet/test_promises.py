@@ -21,8 +21,11 @@ from flotilla.fleetd.cluster.promise_rule import KEPT_SECONDS, PROMISE_SECONDS, 
 from flotilla.fleetd.cluster.remote_exec import Executor
 from flotilla.fleetd.data.users import RefusedError
 from flotilla.fleetd.data.work import Worker, WorkError
-from flotilla.messages.volumes import StoredSnapshot, Volume
+from flotilla.fleetd.protection.restore_plan import Copy, plan_restore
+from flotilla.messages.protection import OperationRequest, RestorePlan, SavedVolume
+from flotilla.messages.volumes import BACKUP, StoredSnapshot, Volume
 from flotilla.runtime.tasks import cancel_and_wait
+from flotilla.spec.deployment import Deployment
 from flotilla.store.model import encode_record
 
 TTL, GRACE = 5, 10
@@ -189,6 +192,36 @@ async def test_nothing_takes_over_while_both_are_away_until_the_holder_is_forgot
     await third.etcd.txn([], [op_delete(third.keys.promisers(home.id))])
     await trio.time_failover(2)
     await third.registry.volumes.remove(home.id, "data")
+
+
+async def test_a_restore_takes_the_word_of_an_operator_who_has_drained_both(trio: Trio) -> None:
+    third, home = trio.third, trio.home
+    worker = Worker(third.leader, third.etcd, third.registry.ask)
+    plan = RestorePlan(BACKUP, "shop", time=1)
+    await third.registry.volumes.record(Volume("data", home.id, "shop", used=True))
+
+    def plan_lines() -> str:
+        copy, request = Copy(plan, [("data", SavedVolume("data", home.id))]), OperationRequest("shop", "restore", "")
+        return " ".join(plan_restore(third.leader.records, request, copy, 2, Deployment("shop")).lines)
+
+    await home.die()
+    await trio.standby.die()
+    await asyncio.sleep(FAILOVER)
+    for machine, moves_volumes in ((home, True), (trio.standby, False)):  # the second as for a reboot
+        await third.registry.set_drain(machine.id, True, moves_volumes)
+        await asyncio.sleep(1)
+        with pytest.raises(RefusedError, match=f"fleetctl drain --no-block {home.id} {trio.standby.id}"):
+            plan_lines()
+        await worker.write_off(home.id, ["shop"])
+        with pytest.raises(WorkError, match="may still be writing"):
+            await worker.await_fence(home.id, ["shop"])
+    await third.registry.set_drain(trio.standby.id, True, True)
+    await worker.write_off(home.id, ["blog"])
+    await asyncio.sleep(FAILOVER)
+    assert (third.runs(), "count as switched off" in plan_lines()) == (False, True), "a drain alone starts nothing"
+    await worker.write_off(home.id, ["shop"])
+    await worker.await_fence(home.id, ["shop"])
+    await wait_async("its start", 5, third.runs)
 
 
 async def test_a_holder_that_returns_is_never_present_without_the_state_of_what_ran_on(trio: Trio) -> None:

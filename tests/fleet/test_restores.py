@@ -5,6 +5,7 @@
 
 import json
 import time
+from dataclasses import replace
 
 import pytest
 from release_cluster import SECONDS
@@ -104,11 +105,12 @@ def back_up(shop):
     shop.ok("backup")
 
 
-def test_a_restore_names_a_secret_that_has_changed_and_the_cure(shop: Shop, monkeypatch) -> None:
+def test_a_backup_without_secrets_names_one_that_has_changed_and_the_cure(shop: Shop, monkeypatch) -> None:
     (shop.folder / "compose.yaml").write_text("name: shop\nservices: {db: {image: db}}")
     set_password(shop, monkeypatch, "first-password")
     deploy(shop, {"backup": BACKUP}, db={"environment": {"PASSWORD": "${DB_PASSWORD}"}})
     back_up(shop)
+    shop.cluster.backups[:] = [replace(backup, saved_release="", cluster="") for backup in shop.cluster.backups]
     assert "warning" not in shop.ok("restore", "--dry-run")
     set_password(shop, monkeypatch, "second-password")
     said = shop.refused("restore")

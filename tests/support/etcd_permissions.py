@@ -16,6 +16,7 @@ ALLOWED, DENIED = 0, 7
 """gRPC codes."""
 KEYS = (
     *("unit/x.service", "target/x.service", "drain/x", "move/x.service", "member/x", "protection/x", "leader"),
+    "cluster",
     *(
         f"{kind}/{{{whose}}}{rest}"
         for kind, rest in (
@@ -39,7 +40,19 @@ WRITES = {
         "away/{own}",
     ),
     "engine": ("leader", "target/", "assign/", "move/"),
-    "api": ("unit/", "metadata/", "drain/", "move/", "ask/", "answer/", "member/", "protection/", "job/"),
+    "api": (
+        "unit/",
+        "metadata/",
+        "drain/",
+        "move/",
+        "ask/",
+        "answer/",
+        "member/",
+        "protection/",
+        "job/",
+        "promisers/",
+        "cluster",
+    ),
 }
 Ask = Callable[[str, dict[str, Any]], tuple[int, str]]
 """Asks the gateway as the user: path and body to status and answer."""

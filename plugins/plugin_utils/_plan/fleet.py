@@ -117,6 +117,7 @@ def problems_of(
 ENGINE = ("leader", "notices", "target/", "assign/", "move/", "volume/")
 API = (
     "access",
+    "cluster",
     "unit/",
     "file/",
     "metadata/",
@@ -133,6 +134,7 @@ API = (
     "network/",
     "volume/",
     "snapshot/",
+    "promisers/",
 )
 # with playbooks/reboot.yml: its lock, and which machines it has drained
 REBOOT = {"access": "readwrite", "key": "/flotilla/reboot/", "prefix": True}

@@ -289,8 +289,13 @@ class _Run:
         call = ListBackups(settings, prepare=True)
         # one after the other, as the first may create it
         requests = (MachineRequest.of(call, machines=[one]) for one in self._find_machines_of_data(deployment, plan))
-        if errors := [f"{one.name}: {one.failure}" for one in self._cluster.ask(*requests) if one.failure]:
+        reports = self._cluster.ask(*requests)
+        if errors := [f"{report.name}: {report.failure}" for report in reports if report.failure]:
             raise RefusedError(errors)
+        if any(backup.cluster for report in reports for backup in report.get(ListBackups).backups):
+            with contextlib.suppress(CtlError):  # it is only for a warning, and the repository has just worked
+                if sharing := self._cluster.list_backups(self._name, settings).describe_sharing():
+                    self._observer.warn(sharing)
 
     def _find_machines_of_data(self, deployment: Deployment, plan: ReleasePlan) -> list[str]:
         """Return the ids of the machines that have the application's volumes, or else of one that may get them."""

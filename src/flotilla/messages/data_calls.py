@@ -194,6 +194,34 @@ class SaveVolumes(_UsesRepository, Call[Backup]):
 
 
 @dataclass(frozen=True)
+class SaveRelease(_UsesRepository, Call[str]):
+    """Save the release with this number and its secrets as a part of a backup, and return the id of that snapshot."""
+
+    name = "save-release"
+    seconds = SLOW_SECONDS
+    empty = ""
+    application: str
+    token: str
+    number: int
+
+
+@dataclass(frozen=True)
+class ReadSecrets(_UsesRepository, Call[str]):
+    """Return the secrets in such a snapshot, encrypted with the cluster's key."""
+
+    name = "read-secrets"
+    seconds = SLOW_SECONDS
+    empty = ""
+    application: str
+    snapshot: str
+
+    @property
+    def file_name(self) -> str:
+        """The name under which they are encrypted. No file of the cluster can have it."""
+        return f"{self.application}/secrets of {self.snapshot}"
+
+
+@dataclass(frozen=True)
 class CommitBackup(_UsesRepository, Call[str]):
     """Store a backup's record, and remove what no restore to a time after ``keep_from`` needs; nothing for 0.
 

@@ -69,6 +69,10 @@ class Backup:
     :ivar number: gives the order of a repository's backups, whatever clocks have said
     :ivar local_to: the id of the machine on whose own disk the repository is, or ""
     :ivar id: restic's, of the snapshot that has this record
+    :ivar saved_release: restic's id of the snapshot with that release and its secrets; "" in older backups
+    :ivar cluster: the id of the one that has made it; "" in older backups
+    :ivar host: the name of one of that cluster's machines, by which people know it
+    :ivar is_own: in answers of the API, whether that is the cluster that answers; None if it is not known
     """
 
     time: float
@@ -79,6 +83,10 @@ class Backup:
     number: int = 0
     local_to: str = ""
     id: str = ""
+    saved_release: str = ""
+    cluster: str = ""
+    host: str = ""
+    is_own: bool | None = None
 
     @property
     def size(self) -> int:
@@ -136,6 +144,15 @@ class BackupList:
         """Why backups may be missing from the list, or ""."""
         return describe_unreadable(self.address, self.unreadable) if self.unreadable else ""
 
+    def describe_sharing(self, since: float = 0) -> str:
+        """Return a sentence if another cluster has made one of them after a time, else ""."""
+        if not (foreign := [backup for backup in self.backups if backup.is_own is False and backup.time > since]):
+            return ""
+        return (
+            f"another cluster, with {foreign[-1].host}, has made a backup in {self.address} at"
+            f" {time_text(foreign[-1].time)}: if it still runs, give each cluster a target of its own"
+        )
+
 
 def describe_unreadable(address: str, snapshots: Iterable[str]) -> str:
     """Return a sentence about snapshots that restic cannot read, with what to do."""
@@ -183,6 +200,10 @@ class RestorePlan:
     :ivar lines: what it does and loses, a sentence each
     :ivar pauses: the services that stop for it; None for all
     :ivar warnings: what a person may have to do after it; ``lines`` has them too
+    :ivar saved_release: as in its :class:`Backup`
+    :ivar secrets: the names of those that get the values of that backup
+    :ivar kept_secrets: and of those that get them as their previous values
+    :ivar is_foreign: whether it is a backup of another cluster
     """
 
     origin: str = ""
@@ -196,15 +217,25 @@ class RestorePlan:
     lines: tuple[str, ...] = ()
     pauses: tuple[str, ...] | None = None
     warnings: tuple[str, ...] = ()
+    saved_release: str = ""
+    secrets: tuple[str, ...] = ()
+    kept_secrets: tuple[str, ...] = ()
+    is_foreign: bool = False
 
     @property
     def machines(self) -> list[str]:
         """The ids of those that get data."""
         return sorted({one.volume.machine for one in self.volumes})
 
+    @property
+    def applications(self) -> set[str]:
+        """The names of those whose volumes it fills."""
+        return {self.application, *(restored.volume.application for restored in self.volumes)}
+
     def select(self, machine: str) -> RestorePlan:
         """Return the part that concerns the machine with this id."""
-        return replace(self, volumes=tuple(one for one in self.volumes if one.volume.machine == machine), lines=())
+        own = tuple(restored for restored in self.volumes if restored.volume.machine == machine)
+        return RestorePlan(self.origin, self.application, own, self.time, self.settings, self.snapshot, self.upload)
 
     @property
     def title(self) -> str:

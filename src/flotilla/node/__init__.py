@@ -1,6 +1,6 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Programs that units start on machines. Standard library only."""
+"""Programs that units start on machines. Standard library only, but for ``saved_release``."""
 
 from __future__ import annotations

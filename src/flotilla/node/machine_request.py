@@ -250,6 +250,13 @@ def _use_repository(context: Context, call: Call[Any]) -> object:
     return _attempt(context, call, functions[type(call)], restic.Repository.from_settings(context.files[call.files[0]]))
 
 
+def _use_saved_release(context: Context, call: Call[Any]) -> object:
+    from . import restic, saved_release
+
+    functions: _Functions = {data.SaveRelease: saved_release.save_release, data.ReadSecrets: saved_release.read_secrets}
+    return _attempt(context, call, functions[type(call)], restic.Repository.from_settings(context.files[call.files[0]]))
+
+
 def _fill_volumes(context: Context, call: Call[Any]) -> object:
     from . import staging
 
@@ -328,6 +335,7 @@ HANDLERS: Mapping[type[Call[Any]], Callable[[Context, Any], object]] = {
     **dict.fromkeys((data.FindOlderFiles, data.MeasureMemory), _look_at_data),
     **dict.fromkeys((volumes.PrepareFreeze, volumes.FreezeVolumes), _freeze_volumes),
     **dict.fromkeys((data.ListBackups, data.SaveVolumes, data.CommitBackup, data.CheckRepository), _use_repository),
+    **dict.fromkeys((data.SaveRelease, data.ReadSecrets), _use_saved_release),
     **dict.fromkeys((data.StageVolumes, data.InstallVolumes, data.DiscardStaged), _fill_volumes),
 }
 

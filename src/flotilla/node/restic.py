@@ -114,7 +114,7 @@ def read_listing(text: str, stored: Sequence[str] = ()) -> Listing:
                 backups.append(replace(codec.decode(Backup, record), id=snapshot["id"]))
             elif tag.startswith(PART):
                 made = datetime.fromisoformat(snapshot["time"]).timestamp()
-                parts.append(Part(snapshot["short_id"], tag.removeprefix(PART), made))
+                parts.append(Part(snapshot["id"][:8], tag.removeprefix(PART), made))
     unreadable = sorted(one[:8] for one in {*stored} - {snapshot["id"] for snapshot in snapshots})
     return Listing(sorted(backups, key=lambda one: (one.number, one.time)), parts, tuple(unreadable))
 

@@ -28,6 +28,7 @@ class Secret:
     :ivar version: random, and new with each value; by it a release records which one it has
     :ivar time: at which it was set, in seconds since the epoch
     :ivar is_generated: whether the cluster has made the value, which nobody has seen then
+    :ivar is_restored: whether the value has come from a backup
     """
 
     value: str = field(repr=False)
@@ -35,6 +36,7 @@ class Secret:
     time: int = 0
     author: str = ""
     is_generated: bool = False
+    is_restored: bool = False
 
 
 @dataclass(frozen=True)
@@ -119,7 +121,8 @@ def explain_generated_backup_password(name: str) -> str:
     )
 
 
-def _find_value_errors(change: SecretChange) -> Iterator[str]:
+def find_value_errors(change: SecretChange) -> Iterator[str]:
+    """Yield what is wrong with the names and the values of a change."""
     names = [*change.set_names, *change.remove]
     if wrong := [name for name in names if not SECRET_NAME.fullmatch(name)]:
         # not shown: it may be a value that was given in the wrong place
@@ -147,7 +150,7 @@ def apply_change(
     :param generate: returns a random text
     :param variables: the names of those that its containers have
     """
-    if errors := list(_find_value_errors(change)):
+    if errors := list(find_value_errors(change)):
         raise PlanError(*errors)
     new = [name for name in change.generate if name not in known.secrets]
     errors = [

@@ -15,7 +15,7 @@
 * ``volume/``: where data are. ``found/``: data without such a record. ``snapshot/``: snapshots and standby copies.
   ``protection/``: an application's backups and verifications.
 * ``promisers/``: the standby machines on whose promises a machine's units run on without etcd.
-* ``access``: hashes of access keys, grants and limits.
+* ``access``: hashes of access keys, grants and limits. ``cluster``: the id by which backups know their cluster.
 """
 
 from __future__ import annotations
@@ -45,6 +45,10 @@ class Keys:
     @property
     def access(self) -> str:
         return f"{self.prefix}access"
+
+    @property
+    def cluster(self) -> str:
+        return f"{self.prefix}cluster"
 
     @property
     def audit(self) -> str:

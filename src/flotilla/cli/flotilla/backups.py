@@ -10,12 +10,15 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 
 from ...client.session import err, out, tell
 from ...deploy import data_operations, operations
-from ...deploy.application import Application
+from ...deploy.application import Application, list_secret_names
+from ...deploy.apply import apply
+from ...deploy.backup_settings import read_backup_settings
+from ...deploy.build import stream_build
 from ...deploy.data_operations import make_request
-from ...deploy.errors import RefusedError
 from ...deploy.volumes import list_lost
 from ...messages.errors import CtlError, UsageError
 from ...messages.protection import VERIFY, VOLUME, OperationRequest
@@ -24,6 +27,8 @@ from ...messages.volumes import BACKUP, STANDBY, VolumeStatus, advise_on_loss, s
 from ...plan.render.files import build_backup_file
 from ..fleetctl.times import parse_time
 from .context import Context, confirm
+from .progress import Progress
+from .releases import describe_outcome, read_options
 from .show import print_records
 
 
@@ -51,16 +56,11 @@ def _try_each(work: Callable[[str], None], subjects: Iterable[str]) -> None:
 
 def _lend_settings(context: Context) -> str:
     """For an application that is not deployed, store the backup settings of its compose file and return their name."""
-    if (state := context.cluster.state(context.name)).release.description:
+    if context.cluster.state(context.name).release.description:
         return ""
-    try:
-        config = context.config
-    except RefusedError:  # -p is given, and this folder has no compose file; the cluster says what is missing
-        return ""
-    deployment, _warnings = Application(context.sources, config).deployment(state, {})
-    if not deployment.backup:
-        return ""
-    file = replace(build_backup_file(context.name, deployment.backup), versioned=False)
+    if not (backup := read_backup_settings(context.sources, list_secret_names(context.cluster, context.name))):
+        return ""  # the cluster says what is missing
+    file = replace(build_backup_file(context.name, backup), versioned=False)
     context.cluster.store_files(context.name, [file])
     return file.name
 
@@ -82,7 +82,8 @@ def ls_command(context: Context) -> int:
             one.method,
             one.verdict.finding.value if one.verdict else "-",
             size_text(one.size),
-            ", ".join(one.describe()["volumes"]),
+            ", ".join(one.describe()["volumes"])
+            + (f" (another cluster's, with {one.host})" if one.is_own is False else ""),
         ]
         for one in backups
     ]
@@ -102,14 +103,33 @@ def parse_until(text: str, now: datetime) -> int:
     return int((datetime.fromtimestamp(seconds) + timedelta(days=1)).timestamp()) - 1
 
 
+def _deploy(context: Context) -> None:
+    """Deploy the project as ``up`` does.
+
+    The backup's own description is not run: it names built images that only the lost cluster has had, and whoever can
+    write to the repository could have any container started by it.
+    """
+    cluster = context.cluster
+    options = replace(read_options(context), builder=partial(stream_build, context.session.client))
+    try:
+        outcome = apply(Application.read(context.sources, cluster), cluster, options, Progress(context.name, options))
+    except CtlError as error:
+        raise CtlError(f"{error}\nThe data and secrets are back: remove that cause, and run 'flotilla up'") from None
+    addresses = outcome.try_addresses(cluster, dry_run=False)
+    out("\n".join([*(address.message for address in addresses), describe_outcome(context.name, outcome)]))
+
+
 def _restore(context: Context, request: OperationRequest) -> None:
     plan = data_operations.fetch_restore_plan(context.cluster, request)
-    err("\n".join(plan.lines))
+    deploys = request.settings and plan.is_foreign and not request.volumes
+    err("\n".join([*plan.lines, *([f"{context.name} is then deployed from this folder."] if deploys else [])]))
     if context.arguments.dry_run:
         out("Dry run: nothing was changed.")
         return
     confirm(context, "Restore?")
     run_operation(context, request.pin(plan))
+    if deploys:
+        _deploy(context)
 
 
 def _restore_lost(statuses: Sequence[VolumeStatus], restore: Callable[[str], None]) -> None:

@@ -53,7 +53,7 @@ async def _unless_refused(work: Awaitable[T]) -> T:
 def _check_application(name: str, settings: str = "") -> None:
     if not APPLICATION_NAME.fullmatch(name):
         raise ApiError(400, f'{quote(name)} is not a name of an application: use letters, digits, ".", "_" and "-"')
-    if settings and settings != name_backup_file(name):
+    if settings and settings.partition("@")[0] != name_backup_file(name):
         raise ApiError(400, f"settings is {quote(settings)}: give {name_backup_file(name)}, or leave it out")
 
 

@@ -17,6 +17,7 @@ import codecs
 import json
 import logging
 import secrets
+import sys
 import time
 from asyncio.subprocess import DEVNULL, PIPE, STDOUT
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
@@ -30,7 +31,7 @@ from ...common.journal import build_journal_command
 from ...common.layout import installed
 from ...common.unit.name import UnitNameError, validate_unit_name
 from ...common.unit.quadlet import restart_command, service_of
-from ...messages.data_calls import ReadPromise
+from ...messages.data_calls import ReadPromise, ReadSecrets, SaveRelease
 from ...messages.machine_calls import (
     Connect,
     IdentifyFirewall,
@@ -101,11 +102,15 @@ class RequestError(ValueError):
     """A request that no machine will take."""
 
 
-def _outside_sandbox(seconds: int, *words: str) -> list[str]:
-    """Return the call that runs ``node`` as a unit of its own, as podman does not work in fleetd's sandbox."""
+def _outside_sandbox(seconds: int, *words: str, with_libraries: bool = False) -> list[str]:
+    """Return the call that runs ``node`` as a unit of its own, as podman does not work in fleetd's sandbox.
+
+    :param with_libraries: whether it runs on fleetd's Python; by itself it has only the standard library
+    """
+    python = (sys.executable, "-I") if with_libraries else ()
     # without the default dependencies it also starts during a shutdown, for the last copy of volumes
     properties = (f"--property={one}" for one in (f"RuntimeMaxSec={seconds}", "DefaultDependencies=no"))
-    return ["systemd-run", "--quiet", "--collect", "--pipe", *properties, installed().node, *words]
+    return ["systemd-run", "--quiet", "--collect", "--pipe", *properties, *python, installed().node, *words]
 
 
 def machine_request(request: Request) -> MachineRequest:
@@ -131,7 +136,9 @@ def command(request: Request, service: str = "") -> list[str]:
     if request.what == "volumes":
         return _outside_sandbox(8, "unsaved-volumes")
     if request.what == "machine":
-        return _outside_sandbox(machine_request(request).seconds, "machine-request")
+        wanted = machine_request(request)
+        with_libraries = any(isinstance(call, (SaveRelease, ReadSecrets)) for call in wanted.calls)
+        return _outside_sandbox(wanted.seconds, "machine-request", with_libraries=with_libraries)
     try:
         validate_unit_name(request.unit)
     except UnitNameError as exc:

@@ -29,8 +29,9 @@ from ...messages.volume_calls import DirectPeer, DropSnapshots, PromoteSnapshot,
 from ...messages.volumes import STANDBY, UNCHECKED, StoredSnapshot, Volume, format_aside_label
 from ...spec.deployment import Deployment
 from ...store.model import RecordError, decode_record, encode_record
+from ...store.promises import Promiser
 from ..leader.loop import LeaderLoop
-from ..leader.promises import RETRY_SECONDS, explain_silence, list_promisers
+from ..leader.promises import RETRY_SECONDS, explain_silence, list_promisers, list_written_off
 from ..leader.records import ClusterRecords
 from .kept_copies import Keeping, date_emptyings, plan_for_emptied
 from .migrations import find_settled_release, list_applied
@@ -142,6 +143,23 @@ class Worker:
     async def call(self, machine: str, call: Call[T]) -> T:
         """Return a machine's result of one call."""
         return (await self.request(machine, call)).get(type(call))
+
+    async def write_off(self, machine: str, applications: Collection[str]) -> None:
+        """Forget a machine's promisers for these applications, if it and they count as switched off."""
+        leader, key = self.leader, self.leader.keys.promisers(machine)
+
+        async def write(records: ClusterRecords, ended: Collection[Promiser]) -> int:
+            named = records.promisers[machine]
+            left = replace(named, by_unit={unit: own for unit, own in named.by_unit.items() if own not in ended})
+            absent = (records.keys.presence(other) for other in {machine, *(promiser.machine for promiser in ended)})
+            guards = [leader.guard, e.if_mod(key, records.mod(key)), *(e.if_mod(presence, 0) for presence in absent)]
+            result = await self.etcd.txn(guards, [e.op_put(key, encode_record(left))])
+            return result.revision if result.succeeded else 0
+
+        while ended := list_written_off(
+            leader.records, machine, list_promisers(leader.records, machine, applications=applications)
+        ):
+            await leader.await_write(write(leader.records, ended))
 
     def require_promisers(self, machine: str, applications: Collection[str]) -> None:
         """Raise WorkError if nobody can say whether a missing machine still runs these applications."""

@@ -35,6 +35,19 @@ def list_promisers(
     return {promiser for unit, promiser in named.items() if unit in units or promiser.application in applications}
 
 
+def list_written_off(records: ClusterRecords, holder: str, promisers: Collection[Promiser]) -> set[Promiser]:
+    """Return the promisers of which an operator has said that they and their holder are switched off, by draining both.
+
+    Nothing that the cluster observes tells two dead machines from two that are cut off together. Only a restore, which
+    a person asks for, takes this word: a drain alone starts nothing.
+    """
+
+    def is_off(machine: str) -> bool:
+        return records.is_gone(machine) and records.is_vacated(machine)
+
+    return {promiser for promiser in promisers if is_off(holder) and is_off(promiser.machine)}
+
+
 def explain_silence(records: ClusterRecords, holder: str, promisers: Collection[Promiser]) -> str:
     """Return why nobody can know whether a missing machine has stopped, and what to do; "" if it can be known."""
     silent = sorted(promiser.machine for promiser in promisers if records.is_gone(promiser.machine))
@@ -44,8 +57,8 @@ def explain_silence(records: ClusterRecords, holder: str, promisers: Collection[
     # site.yml forgets no machine while it misses one of the inventory
     return (
         f"{host} may still be writing, as its standby machine {records.host_name(silent[0])} is away too and may have"
-        f" promised not to take over: bring one of them back, or switch {host} off, take both out of the inventory"
-        " and run site.yml"
+        f" promised not to take over: bring one of them back, or switch both off. Then say so with 'fleetctl drain"
+        f" --no-block {holder} {silent[0]}' and restore, or take both out of the inventory and run site.yml"
     )
 
 

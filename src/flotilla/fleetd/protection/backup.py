@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TypeVar
 
-from ...messages.data_calls import CheckRepository, CommitBackup, Dump, ListBackups, SaveVolumes
+from ...messages.data_calls import CheckRepository, CommitBackup, Dump, ListBackups, SaveRelease, SaveVolumes
 from ...messages.machine_requests import Call, MachineRequest
 from ...messages.protection import CHECK, LIVE, SNAPSHOT, STOP, Backup, BackupList, Protection
 from ...messages.verdict import time_text
@@ -28,8 +28,10 @@ from ..data.volume_store import VolumeStore
 from ..data.work import WorkError, run_together
 from ..leader.conflicts import Activity, judge
 from ..releases.observe import stored_units
+from . import clusters
 from .backup_pause import choose_paused, mounts, order_machines
 from .requests import rank_readers
+from .restore_plan import find_newest
 from .run import Run
 
 T = TypeVar("T")
@@ -230,6 +232,15 @@ async def _discard_copies(run: Run, machines: Iterable[str]) -> None:
             await asyncio.gather(*(run.worker.ask(one, request) for one in machines if not run.worker.lost(one)))
 
 
+async def _save_release(run: Run, machine: str, backup: Backup, settings: str) -> tuple[Backup, str]:
+    """Return a backup with its release and secrets, or without them and a warning: the data are worth having anyway."""
+    try:
+        snapshot = await run.worker.call(machine, SaveRelease(settings, run.name, run.token, backup.release))
+    except WorkError as error:
+        return backup, f"the backup lacks the release and its secrets: {error}"
+    return replace(backup, saved_release=snapshot), ""
+
+
 async def _take_turn(run: Run) -> None:
     """Return when the moves of the application's data have ended, and later ones wait for this backup."""
     while not run.operation.is_saving:
@@ -257,7 +268,10 @@ async def make_backup(run: Run) -> None:
     calls, file = _list_calls(run), run.deployment.backup_settings
     known, tried = run.record.get_repository_in_use(_list_volumes(calls)), digest_settings(run.deployment)
     listing = await _open_repository(run, min(calls), ListBackups(file, prepare=True, known=known))
-    address, newest = listing.address, listing.backups[-1] if listing.backups else None
+    cluster = await clusters.ensure_id(run.worker.etcd, run.records.keys)
+    listing = clusters.mark_owners(listing, cluster, run.records.volumes.values())
+    address, newest = listing.address, find_newest(listing.backups) if listing.backups else None
+    sharing = listing.describe_sharing(newest.time if newest and newest.is_own else 0)
     if run.operation.is_first and newest and _is_of_other_data(newest, _list_volumes(calls), address == known):
         # a restore takes the newest backup, which must not be one of empty volumes
         await run.change(lambda record: replace(record, tried=tried))
@@ -270,7 +284,10 @@ async def make_backup(run: Run) -> None:
         await _discard_copies(run, calls)
         raise
     keep_from = compute_keep_from(run.record, settings.keep_seconds or 0, backup.time)
-    warning = await run.worker.call(min(calls), CommitBackup(file, run.token, backup, keep_from))
+    backup = replace(backup, cluster=cluster, host=run.records.host_name(min(calls)))
+    backup, lack = await _save_release(run, min(calls), backup, file)
+    unpruned = await run.worker.call(min(calls), CommitBackup(file, run.token, backup, keep_from))
+    warning = "; ".join(filter(None, (lack, unpruned)))
     ended = {kind: one for kind, one in run.record.ended.items() if kind != CHECK or address == run.record.repository}
     await run.change(
         lambda record: replace(
@@ -282,7 +299,9 @@ async def make_backup(run: Run) -> None:
     result += [f"warning: it is on the disk of {run.records.host_name(backup.local_to)}, and lost with it"] * bool(
         backup.local_to
     )
-    await run.note(result=(*result, *[f"warning: {warning}"] * bool(warning)), verdict=backup.verdict)
+    await run.note(
+        result=(*result, *(f"warning: {text}" for text in (warning, sharing) if text)), verdict=backup.verdict
+    )
 
 
 async def check_repository(run: Run) -> None:

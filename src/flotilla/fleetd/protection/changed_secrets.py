@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Finds the passwords that have changed since a copy was made. Its data may hold the earlier ones, as a database does.
 
-Only names, times and the random versions of secrets decide. No earlier value is brought back unasked: it may have been
-replaced because it has leaked.
+This is for what a restore cannot set: variables that are no secrets, and the secrets of standby copies, of data that
+were set aside, and of older backups. Only names, times and the random versions of secrets decide.
 """
 
 from __future__ import annotations
@@ -12,14 +12,14 @@ from __future__ import annotations
 import calendar
 import re
 import time
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from fnmatch import fnmatchcase
 
 from ...messages.protection import RestorePlan
 from ...messages.releases import ROLLED_BACK, Application, Release
-from ...messages.verdict import Verdict
 from ...messages.volumes import ASIDE
 from ...plan.data import own_data
+from ...plan.saved_secrets import PASSWORD, list_variables
 from ...plan.secrets import Secrets
 from ...spec import secret_uses
 from ...spec.deployment import Deployment
@@ -27,7 +27,6 @@ from ..releases.secrets import SecretStore
 from ..releases.store import ReleaseStore
 
 _SECRET = re.compile("pass|pwd|secret|key", re.IGNORECASE)
-_PASSWORD = re.compile("pass|pwd", re.IGNORECASE)
 
 
 def _find_time(plan: RestorePlan) -> int:
@@ -83,24 +82,29 @@ async def _list_held(secrets: SecretStore, now: Release, plan: RestorePlan) -> s
 
 
 async def judge_secrets(
-    store: ReleaseStore, history: Application, now: Release, plan: RestorePlan
-) -> tuple[list[str], Verdict | None]:
+    store: ReleaseStore, history: Application, now: Release, plan: RestorePlan, saved: Collection[str]
+) -> tuple[list[str], list[str]]:
     """Return a sentence with the cure for each secret that a plan's data may not know. Raises FileError.
 
-    The verdict "unknown" comes with them if a service that writes to these data is known to have had another password.
-    Nothing that the cluster observes shows a refused login: such an application may be healthy, and answer with 500.
+    With them come the names of the passwords of which a service that writes to these data has had another value.
+
+    :param saved: the names of the secrets that the copy holds, which are left out
     """
     if not (plan.application and (moment := _find_time(plan))):
-        return [], None
+        return [], []
     earlier = [status for status in history.releases if status.created < moment and status.state != ROLLED_BACK]
     then = await store.release(history.name, earlier[-1].number) if earlier else None
     secrets = SecretStore(store.files)
     changed = list_changed_secrets((await secrets.read(history.name))[0], now, then, moment)
     # a variable that is made of a secret would be named twice
-    variables = await secrets.list_changed_variables(now, then) if then and not changed else []
-    variables = [*filter(_SECRET.search, variables)]
+    templates = await secrets.read_templates(now) if changed else {}
+    services = (Deployment.from_json(now.description) or Deployment("")).services
+    derived = {key for service in services for name in changed for key in list_variables(service, templates, name)}
+    variables = await secrets.list_changed_variables(now, then) if then else []
+    variables = [name for name in variables if _SECRET.search(name) and name not in derived]
+    # what such a backup lacks was set since, or belongs to the repository
+    changed = {name: is_kept for name, is_kept in changed.items() if name not in saved and (then or not saved)}
     # in a new cluster all secrets are newer than the data, also those that were given their old values
     certain = {*variables, *(name for name, is_kept in changed.items() if then or is_kept)}
-    passwords = sorted(filter(_PASSWORD.search, certain & await _list_held(secrets, now, plan))) if certain else []
-    evidence = f"the data are back, but it is unknown whether services can log in to them with {', '.join(passwords)}"
-    return list(_explain(plan, changed, variables)), Verdict(evidence=evidence) if passwords else None
+    passwords = sorted(filter(PASSWORD.search, certain & await _list_held(secrets, now, plan))) if certain else []
+    return list(_explain(plan, changed, variables)), passwords

@@ -41,6 +41,7 @@ from ..releases.store import ReleaseStore
 from . import backup, restore, verify
 from .requests import begin, write_protection
 from .restore_plan import is_lost
+from .returning_secrets import ReturningSecrets
 from .run import InterruptedOperationError, Run
 
 log = logging.getLogger(__name__)
@@ -127,7 +128,7 @@ class Operations:
         self._works: Mapping[str, Callable[[Run], Awaitable[None]]] = {
             BACKUP: backup.make_backup,
             CHECK: backup.check_repository,
-            RESTORE: restore.restore,
+            RESTORE: partial(restore.restore, secrets=ReturningSecrets(store.files, self._ask_machines)),
             MIGRATE: restore.repeat_migrations,
             **{kind: partial(verify.verify, admission=self._admission, origin=copy) for copy, kind in VERIFY.items()},
         }

@@ -13,7 +13,8 @@ from contextlib import aclosing, suppress
 from dataclasses import replace
 
 from ... import etcd as e
-from ...messages.data_calls import ListBackups
+from ...common.protocol import PROTOCOL
+from ...messages.data_calls import ListBackups, ReadSecrets
 from ...messages.machine_requests import MachineRequest
 from ...messages.protection import (
     RESTORE,
@@ -25,7 +26,10 @@ from ...messages.protection import (
     RestorePlan,
 )
 from ...messages.releases import Application, Release
+from ...messages.verdict import Verdict
 from ...messages.volumes import BACKUP, STANDBY
+from ...plan import saved_secrets
+from ...plan.saved_secrets import Choice, SavedSecrets
 from ...spec.deployment import Deployment
 from ...store.files import FileError, FileStore
 from ...store.keys import Keys
@@ -35,8 +39,9 @@ from ..data.volume_store import Ask, VolumeStore
 from ..data.work import read_current
 from ..leader.conflicts import judge_operation
 from ..leader.records import ClusterRecords
+from ..releases.secrets import SecretStore
 from ..releases.store import ReleaseStore
-from . import restore_plan
+from . import clusters, restore_plan, returning_secrets
 from .changed_secrets import judge_secrets
 
 #: How many machines try to read a repository before that counts as impossible.
@@ -120,7 +125,8 @@ class Requests:
         failures, known = [], records.get_protection(deployment.name).get_repository_in_use(records.volumes.values())
         for machine in sorted(rank_readers(records, deployment.name), key=first.__ne__)[:READERS]:
             if not (report := await self._ask(machine, MachineRequest.of(ListBackups(settings, known=known)))).failure:
-                return report.get(ListBackups)
+                cluster = await clusters.read_id(self._etcd, self._keys)
+                return clusters.mark_owners(report.get(ListBackups), cluster, records.volumes.values())
             failures.append(f"{records.host_name(machine)}: {report.failure}")
         raise RefusedError(next(iter(failures), "no machine is present"))
 
@@ -158,18 +164,51 @@ class Requests:
             raise RefusedError(f"there is only {copy.plan.title}, and nothing is replaced: run this again to take that")
         return restore_plan.plan_restore(records, request, copy, now, deployment)
 
-    async def _add_warnings(self, records: ClusterRecords, release: Release, restore: Operation) -> Operation:
-        if not self._files:
+    async def _read_saved(self, files: FileStore, plan: RestorePlan) -> SavedSecrets:
+        """Return the secrets of a plan's copy; none unless it is a backup that has them. Raises FileError."""
+        if not plan.saved_release:
+            return SavedSecrets()
+        report = await self._ask(plan.machines[0], MachineRequest.of(returning_secrets.make_call(plan)))
+        if report.failure:
+            raise FileError(report.failure)
+        return returning_secrets.open_secrets(files, plan, report.get(ReadSecrets))
+
+    async def _add_secrets(self, records: ClusterRecords, release: Release, restore: Operation) -> Operation:
+        """Return a restore with the secrets that it sets, and with warnings of the passwords that may not fit.
+
+        Its verdict is then unknown. Nothing that the cluster observes shows a refused login: such an application may be
+        healthy, and answer with 500.
+        """
+        if not (files := self._files):
             return restore
-        plan = restore.plan
+        plan, choice, doubt = restore.plan, Choice(), ""
         history = records.applications.get(plan.application, Application(plan.application))
         try:
-            warnings, verdict = await judge_secrets(ReleaseStore(self._files), history, release, plan)
+            if (saved := await self._read_saved(files, plan)).secrets:
+                known = (await SecretStore(files).read(plan.application))[0]
+                volumes = [restored.volume.name for restored in plan.volumes]
+                choice = saved_secrets.choose(saved, known, release, volumes, plan.is_foreign)
+            warnings, doubted = await judge_secrets(ReleaseStore(files), history, release, plan, saved.secrets)
+            if names := ", ".join(sorted({*doubted, *choice.doubted})):
+                doubt = f"it is unknown whether services can log in to them with {names}"
         except (FileError, RecordError) as error:  # that must not keep the data from coming back
             warnings = [f"it is not known whether passwords have changed since these data were saved: {error}"]
-            verdict = None
-        lines = (*plan.lines, *(f"warning: {text}" for text in warnings))
-        return replace(restore, plan=replace(plan, warnings=tuple(warnings), lines=lines), verdict=verdict)
+            doubt = "their secrets could not be read" if plan.saved_release else ""
+        if choice.returning and any(machine.protocol != PROTOCOL for machine in records.presence.values()):
+            raise RefusedError(
+                f"{choice.returning[0]} has to go back too, and not all machines can do that yet: finish site.yml"
+            )
+        warnings += returning_secrets.list_warnings(plan, choice)
+        plan = replace(
+            plan,
+            secrets=(*choice.missing, *choice.returning),
+            kept_secrets=choice.kept,
+            warnings=tuple(warnings),
+            lines=(*plan.lines, *returning_secrets.explain(plan, choice), *(f"warning: {text}" for text in warnings)),
+        )
+        return replace(
+            restore, plan=plan, verdict=Verdict(evidence=f"the data are back, but {doubt}") if doubt else None
+        )
 
     async def submit(self, request: OperationRequest) -> Operation:
         """Store an operation for the leader and return it; or return the one that has to end first."""
@@ -186,7 +225,7 @@ class Requests:
             release, deployment = await read_current(self._etcd, records, request.application)
             if request.kind == RESTORE:
                 plan = await self._plan_restore(records, request, deployment, now)
-                operation = await self._add_warnings(records, release, replace(operation, plan=plan))
+                operation = await self._add_secrets(records, release, replace(operation, plan=plan))
             elif (own := records.applications.get(request.application)) and own.clone:
                 raise RefusedError(f"a clone has neither backups nor a standby: give -p {own.clone.source}")
             else:

@@ -30,6 +30,7 @@ from ..data.work import WorkError, generations, run_together
 from .reach import add_dependants
 from .requests import put_protection
 from .restore_plan import list_commit, note_restore
+from .returning_secrets import ReturningSecrets
 from .run import Run, list_ended_copies, list_running
 
 #: Of the exchange, whose answer may only have been lost.
@@ -60,8 +61,9 @@ async def _commit(run: Run, plan: RestorePlan) -> None:
 async def _prepare(run: Run, plan: RestorePlan, label: str) -> None:
     """Stage, stop, and write the new records. Until that last step, a failure leaves all volumes as they were."""
     replaced = {one.replaces for one in plan.volumes} - {""}
-    applications = {run.name, *(one.volume.application for one in plan.volumes)}
+    applications = {run.name, *plan.applications}
     for machine in replaced:
+        await run.worker.write_off(machine, applications)
         run.worker.require_promisers(machine, applications)
     if not run.operation.stage:
         if run.may_start:  # what an interrupted backup has stopped need not wait for the download
@@ -125,7 +127,7 @@ def _describe_ended(run: Run, plan: RestorePlan) -> list[str]:
     return [f"{one} has ended, and stays so: run it with 'flotilla -p {run.name} start {one}'." for one in names]
 
 
-async def restore(run: Run) -> None:
+async def restore(run: Run, secrets: ReturningSecrets) -> None:
     """Give volumes the data of the operation's plan, and set aside what they have."""
     plan, label = run.operation.plan, format_aside_label(run.operation.begun)
     # after a restore that broke off, unless a person has started the services since
@@ -140,10 +142,16 @@ async def restore(run: Run) -> None:
     await _exchange(run, plan, label)
     await _join_in_pool(run, plan)
     result = [f"{', '.join(sorted({one.volume.name for one in plan.volumes}))}: now with the data of {plan.title}."]
+    if plan.secrets:
+        result.append(f"These secrets have the values of that backup: {', '.join(plan.secrets)}.")
     if run.name and plan.pauses is None and run.list_units() and not run.operation.stopped and not run.operation.result:
         result.append(f"The services were stopped, and stay so: run 'flotilla -p {run.name} start'.")
     await run.note(result=(*result, *_describe_ended(run, plan), *(f"warning: {text}" for text in plan.warnings)))
     try:
+        if plan.secrets or plan.kept_secrets:
+            await run.note(progress="Setting the secrets of that backup")
+            await secrets.apply(run.worker, plan, run.token)
+            await run.read_release()
         await run.start_services(waits=not plan.left)
     except WorkError as error:
         raise WorkError(f"{error}{await _advise_on_return(run, plan, label)}") from None

@@ -30,6 +30,7 @@ from ...store.model import LAUNCHED
 from ..data.migrations import list_undone
 from ..data.users import RefusedError, Users
 from ..leader.host import counted
+from ..leader.promises import explain_silence, list_promisers, list_written_off
 from ..leader.records import ClusterRecords
 from ..leader.verifications import judge_verifications
 from . import reach
@@ -56,8 +57,15 @@ def is_lost(volume: Volume, records: ClusterRecords) -> bool:
     return volume.missing or records.is_gone(volume.machine)
 
 
+def find_newest(backups: Sequence[Backup]) -> Backup:
+    """Return the last of these that is the cluster's own, or else the last of all."""
+    return max(reversed(backups), key=lambda backup: bool(backup.is_own))
+
+
 def choose_backup(listing: BackupList, request: OperationRequest, settings: str, newest: Backup | None) -> Copy:
     """Return the newest backup until the request's time. Times are listed in whole seconds. Raises RefusedError.
+
+    Another cluster's is taken only if this one has none until then.
 
     :param newest: the last one that the cluster has made, if it knows of any
     """
@@ -75,15 +83,19 @@ def choose_backup(listing: BackupList, request: OperationRequest, settings: str,
             f"{name} has no backup until {time_text(request.until)}; the oldest is of {time_text(backups[0].time)}:"
             f" give a later time, from 'flotilla -p {name} backup ls'"
         )
-    backup = earlier[-1]
-    plan = RestorePlan(BACKUP, name, time=backup.time, settings=settings)
+    backup = find_newest(earlier)
+    plan = RestorePlan(BACKUP, name, time=backup.time, settings=settings, saved_release=backup.saved_release)
+    if backup.is_own is False:
+        line = f"This cluster has no backup of its own to take. That one is of another cluster, with {backup.host}."
+        plan = replace(plan, is_foreign=True, lines=(line,))
     return Copy(plan, [(one.name, one) for one in backup.volumes], listing.local_to, backup.migrations)
 
 
 def choose_time(records: ClusterRecords, application: str, listing: BackupList) -> float:
     """Return the time of the backup that lost volumes have last gone on from; 0 if that is the newest."""
     record = records.get_protection(application)
-    if not (record.backup and listing.backups and listing.backups[-1].time == record.backup.time):
+    backups = [backup for backup in listing.backups if backup.is_own is not False]
+    if not (record.backup and backups and backups[-1].time == record.backup.time):
         return 0
     lost = (one for one in records.volumes.values() if is_lost(one, records) and record.backup.has(one))
     times = [record.rewound.get(one.id, 0) for one in lost]
@@ -375,7 +387,7 @@ class _Planner:
             )
             title = replace(plan, volumes=(one,)).title
             yield f"{one.volume.name} on {host(one.volume.machine)} gets the data of {title}{kept}."
-            if old and plan.origin == BACKUP and one.source.id not in ("", old.id):
+            if old and plan.origin == BACKUP and not plan.is_foreign and one.source.id not in ("", old.id):
                 yield f"That backup is of an earlier volume called {old.name}, or of another cluster."
         for name in self._skipped:
             yield f"That copy also has a {name} that no service uses now: name it to have it restored."
@@ -391,6 +403,20 @@ class _Planner:
             yield f"{', '.join(pausing)} will stop for the exchange, and start again."
         if undone := sorted(self._users.units[name].mark("Service") for name in plan.volumes[0].volume.undone):
             yield f"{', '.join(undone)} will run again, as these data may lack it; to avoid it, roll back first."
+
+    def _explain_absence(self, plan: RestorePlan) -> Iterator[str]:
+        """Yield a line for each machine that counts as switched off. Raises RefusedError if one may still write."""
+        records = self._records
+        for holder in sorted({restored.replaces for restored in plan.volumes} - {""}):
+            promisers = list_promisers(records, holder, applications=plan.applications)
+            written_off = list_written_off(records, holder, promisers)
+            if silence := explain_silence(records, holder, promisers - written_off):
+                raise RefusedError(silence)
+            if written_off:
+                yield (
+                    f"{records.host_name(holder)} and its standby machine are away and drained, so they count as"
+                    " switched off. If they run on, services write in two places."
+                )
 
     def _warn(self, plan: RestorePlan) -> Iterator[str]:
         if (last := judge_verifications(self._records, self._name).get(plan.origin)) and last.has_failed:
@@ -418,7 +444,9 @@ class _Planner:
         left = self._list_left(volumes)
         lost = tuple(one.name for one in left if is_lost(one, self._records) and self._users.of([one]))
         plan = replace(self._copy.plan, volumes=volumes, left=lost, pauses=self._list_pausing(volumes))
-        return replace(plan, lines=(*self._explain(plan, left), *self._warn(plan)))
+        return replace(
+            plan, lines=(*plan.lines, *self._explain(plan, left), *self._explain_absence(plan), *self._warn(plan))
+        )
 
 
 def succeed(old: Volume, machine: str, now: float) -> Volume:

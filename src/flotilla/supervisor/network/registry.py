@@ -11,7 +11,6 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-import ssl
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
@@ -21,32 +20,19 @@ from pathlib import Path
 
 from ... import etcd as e
 from ...common.atomic_file import write_atomic
-from ...common.config import Config, ConfigError, logins
+from ...common.config import Config, ConfigError
 from ...common.network import ApplicationNetwork, DrainReport, Endpoints, NetworkSettings, Peer
 from ...common.unit.faults import NETWORK
 from ...runtime.tasks import cancel_and_wait
 from ...store import services
 from ...store.keys import Keys
+from ...store.machine_client import connect
 from ...store.model import RecordError, decode_all, decode_machine, encode_record
 from . import checks
 from .view import View
 
 log = logging.getLogger(__name__)
 _encode = lru_cache(4)(encode_record)  # the machine's own records are compared with etcd's at each change
-
-
-def connect(config: Config) -> e.Etcd:
-    """Return a client for the machine's own user, with the certificates of now. Raises OSError, ConfigError."""
-    tls = None
-    if any(url.startswith("https:") for url in config.etcd_servers):
-        tls = ssl.create_default_context(cafile=config.etcd_cafile or None)
-        if config.etcd_certfile:
-            tls.load_cert_chain(config.etcd_certfile, config.etcd_keyfile)
-    user = logins(config)["machine"]
-    servers = e.nearest_first(config.etcd_servers, config.public_ip)
-    client = e.Etcd(servers, tls, config.etcd_request_timeout, user.name, user.password)
-    client.probe = Keys(config.etcd_key_prefix).leader
-    return client
 
 
 def free_subnet(settings: NetworkSettings, taken: Iterable[str], had: str) -> str:

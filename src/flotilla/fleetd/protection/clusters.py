@@ -1,0 +1,44 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Tells this cluster's backups from those of another one that uses the same repository.
+
+A cluster has a random id in etcd, so one that is rebuilt from a snapshot of etcd is the same.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Collection
+from dataclasses import replace
+
+from ... import etcd as e
+from ...messages.protection import Backup, BackupList
+from ...messages.volumes import Volume
+from ...store.keys import Keys
+
+
+async def read_id(client: e.Etcd, keys: Keys) -> str:
+    """Return the cluster's id; "" before its first backup."""
+    kv = await client.get(keys.cluster)
+    return kv.value.decode() if kv else ""
+
+
+async def ensure_id(client: e.Etcd, keys: Keys) -> str:
+    """Return the cluster's id, which is made if it has none."""
+    while not (cluster := await read_id(client, keys)):
+        await client.txn([e.if_mod(keys.cluster, 0)], [e.op_put(keys.cluster, secrets.token_hex(8))])
+    return cluster
+
+
+def mark_owners(listing: BackupList, cluster: str, volumes: Collection[Volume]) -> BackupList:
+    """Return a list in which each backup says whether it is this cluster's, as far as that is known. Pure.
+
+    One that names no cluster is known only by the volumes that the cluster still has.
+    """
+
+    def mark(backup: Backup) -> Backup:
+        is_own = backup.cluster == cluster if backup.cluster else any(map(backup.has, volumes)) or None
+        return replace(backup, is_own=is_own)
+
+    return replace(listing, backups=tuple(map(mark, listing.backups)))

@@ -1,0 +1,221 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The release and the secrets in a backup, and whose backup a restore takes; machines only pretend to copy."""
+
+import json
+import time
+from collections import Counter
+from dataclasses import replace
+
+import pytest
+from release_cluster import SECONDS
+from shop import Shop
+from support.wait import wait
+
+from flotilla.etcd import op_delete
+from flotilla.fleetd.protection.clusters import mark_owners
+from flotilla.fleetd.releases.secrets import SecretStore
+from flotilla.messages.protection import Backup, BackupList, SavedVolume
+from flotilla.messages.volumes import Volume
+from flotilla.node.backups import choose_expired
+from flotilla.spec.deployment import Deployment
+
+DB, MIGRATE, WEB = "shop-db@1.service", "shop-migrate.service", "shop-web@1.service"
+BACKUP = {"target": "sftp:b:/b", "password": "${BACKUP_PASSWORD}", "times": "*-02-29", "stop": False}
+LOGIN = {"DATABASE_URL": "postgres://shop:${DB_PASSWORD:?}@db/shop"}
+SERVICES = {
+    "db": {"image": "db", "volumes": ["data:/data"], "environment": {"DB_PASSWORD": "${DB_PASSWORD}"}},
+    "migrate": {"image": "migrate", "depends_on": ["db"], "environment": LOGIN},
+    "web": {
+        "image": "web",
+        "ports": ["8080:80"],
+        "volumes": ["media:/media", "./site:/site:ro"],
+        "depends_on": {"migrate": {"condition": "service_completed_successfully"}},
+        "environment": {**LOGIN, "MAIL_PASSWORD": "${MAIL_PASSWORD}"},
+        "secrets": ["API_KEY"],
+    },
+    "worker": {"image": "worker"},
+}
+NAMES = ("DB_PASSWORD", "API_KEY", "MAIL_PASSWORD", "BACKUP_PASSWORD")
+
+
+def set_secrets(shop, word, *names):
+    shop.ok("-p", "shop", "secret", "set", *(f"{name}={word}-{name.lower()}" for name in names))
+
+
+def read_words(shop, previous=False):
+    known = shop.cluster.run(SecretStore(shop.cluster.store.files).read("shop"))[0]
+    return {name: kept.value.split("-")[0] for name, kept in (known.previous if previous else known.secrets).items()}
+
+
+def read_running_password(shop):
+    service = Deployment.from_json(shop.cluster.run(shop.cluster.store.state("shop")).release.description).services[0]
+    assert service.environment_files[0] in shop.spec(DB).to_json()
+    return shop.cluster.run(SecretStore(shop.cluster.store.files).read_variables(service))["DB_PASSWORD"]
+
+
+def back_up(shop):
+    """Return the time of a new backup. Releases have times in whole seconds."""
+    time.sleep(1.1)
+    shop.ok("backup")
+    time.sleep(1.1)
+    return f"--time={json.loads(shop.ok('backup', 'ls', '--format=json'))[-1]['time']}"
+
+
+def write(shop, **changes):
+    file = {
+        "name": "shop",
+        "services": {name: {**service, **changes.get(name, {})} for name, service in SERVICES.items()},
+        "volumes": {"data": None, "media": None},
+        "secrets": {"API_KEY": {"external": True}},
+        "x-flotilla": {"backup": BACKUP},
+    }
+    (shop.folder / "compose.yaml").write_text(json.dumps(file))
+
+
+@pytest.fixture
+def saved(shop: Shop) -> Shop:
+    (shop.folder / "site").mkdir()
+    (shop.folder / "site/logo").write_bytes(b"\xff\0logo")
+    write(shop)
+    set_secrets(shop, "first", *NAMES)
+    shop.cluster.volumes["a"] |= {"shop_data", "shop_media"}
+    shop.ok("up")
+    wait("the first backup", SECONDS, lambda: shop.cluster.backups, pause=0.05)
+    shop.await_operation()
+    back_up(shop)
+    return shop
+
+
+def test_a_backup_has_the_release_and_no_credentials_of_the_repository(saved: Shop) -> None:
+    archive = saved.cluster.archives[saved.cluster.backups[-1].saved_release]
+    assert archive["services/shop-web/project/.%2Fsite/logo"] == b"\xff\0logo"
+    assert b"first-db_password" in archive["services/shop-db/shop-db-environment"]
+    assert Deployment.from_json(archive["description.json"].decode()).service("shop-worker")
+    assert json.loads(archive["secrets.json"])["secrets"].keys() == {*NAMES} - {"BACKUP_PASSWORD"}
+    assert b"first-backup" not in b"".join(archive.values())
+
+
+def test_a_password_goes_back_with_its_data_and_keys_stay(saved: Shop) -> None:
+    set_secrets(saved, "second", *NAMES)
+    starts = saved.starts(DB)
+    said = saved.ok("restore", "--yes")
+    assert ("DB_PASSWORD goes back" in said, "secret set --previous API_KEY' after" in said) == (True, True)
+    assert ("first-" in said, "second-" in said) == (False, False)
+    assert read_words(saved) == dict.fromkeys(NAMES, "second") | {"DB_PASSWORD": "first"}
+    assert read_words(saved, previous=True) == dict.fromkeys(NAMES, "first") | {"DB_PASSWORD": "second"}
+    assert (read_running_password(saved), saved.starts(DB)) == ("first-db_password", starts + 1)
+    assert {DB, WEB, "shop-worker@1.service"} <= saved.cluster.running().keys()
+    assert "up to date" in saved.ok("up")
+    stored = saved.cluster.run(saved.cluster.store.etcd.prefix(saved.cluster.store.keys.prefix)).kvs
+    assert not [kv.key for kv in stored if b"first-" in kv.value or b"second-" in kv.value]
+
+
+def test_a_password_stays_with_a_database_that_is_not_restored(saved: Shop) -> None:
+    set_secrets(saved, "second", "DB_PASSWORD")
+    assert "DB_PASSWORD" not in saved.ok("restore", "--yes", "media")
+    assert read_running_password(saved) == "second-db_password"
+
+
+def test_a_service_that_serves_users_logs_in_elsewhere_and_keeps_its_password(saved: Shop) -> None:
+    write(saved, db={"environment": {}})
+    saved.ok("up")
+    back_up(saved)
+    set_secrets(saved, "second", "DB_PASSWORD")
+    assert "unknown whether services can log in to them with DB_PASSWORD" in saved.refused("restore", "--yes")
+    assert read_words(saved)["DB_PASSWORD"] == "second"
+
+
+def test_restores_in_a_row_keep_the_newest_password(saved: Shop) -> None:
+    first = back_up(saved)
+    set_secrets(saved, "second", "DB_PASSWORD")
+    back_up(saved)
+    set_secrets(saved, "third", "DB_PASSWORD")
+    saved.ok("restore", "--yes")
+    saved.ok("restore", "--yes", first)
+    assert (read_running_password(saved), read_words(saved, True)["DB_PASSWORD"]) == ("first-db_password", "third")
+
+
+@pytest.mark.parametrize("environment", [LOGIN, {}], ids=["with the password", "without"])
+def test_a_migration_that_the_data_lack_runs_once_and_before_its_users(saved: Shop, environment) -> None:
+    write(saved, migrate={"image": "migrate:2", "environment": environment})
+    saved.ok("up")
+    set_secrets(saved, "second", "DB_PASSWORD")
+    started = []
+
+    class Starts(Counter):
+        def __setitem__(self, unit, count):
+            started.append(unit)
+            super().__setitem__(unit, count)
+
+    for machine in saved.cluster.machines:
+        machine.systemd.starts = Starts()
+    saved.ok("restore", "--yes")
+    assert [unit for unit in started if unit in (DB, MIGRATE, WEB)] == [DB, MIGRATE, WEB]
+    assert "up to date" in saved.ok("up")
+
+
+def test_a_service_that_fails_with_the_password_fails_the_restore(saved: Shop) -> None:
+    set_secrets(saved, "second", "DB_PASSWORD")
+    saved.cluster.fail("web")
+    assert "web" in saved.refused("restore", "--yes").splitlines()[-1]
+    assert read_running_password(saved) == "first-db_password"
+
+
+def test_secrets_that_cannot_be_saved_or_read_cost_no_data_and_are_told(saved: Shop) -> None:
+    archive = saved.cluster.archives[saved.cluster.backups[-1].saved_release]
+    archive["secrets.json"] = archive["secrets.json"].replace(b"API_KEY", b"../KEY")
+    said = saved.refused("restore", "--yes")
+    assert ("now with the data of" in said, "their secrets could not be read" in said) == (True, True)
+    saved.cluster.failures["a", "save-release", False] = "no room"
+    assert "lacks the release and its secrets" in saved.ok("backup")
+    assert any("lacks the release" in text for text in saved.list_data_notices())
+
+
+def forget_cluster(shop):
+    store = shop.cluster.store
+    shop.ok("down", "--volumes", "--yes")
+    shop.ok("-p", "shop", "secret", "rm", "--yes", *NAMES)
+    shop.cluster.run(store.etcd.txn([], [op_delete(store.keys.cluster), op_delete(store.keys.protection("shop"))]))
+
+
+def test_a_new_cluster_needs_only_the_folder_and_the_password(saved: Shop, monkeypatch) -> None:
+    forget_cluster(saved)
+    assert "backup needs the variable BACKUP_PASSWORD" in saved.refused("restore", "--yes")
+    monkeypatch.setenv("BACKUP_PASSWORD", "first-backup_password")
+    assert ("of another cluster" in saved.ok("restore", "--dry-run"), read_words(saved)) == (True, {})
+    said = saved.ok("restore", "--yes")
+    assert ("API_KEY, DB_PASSWORD, MAIL_PASSWORD" in said, "another cluster, with core-a, has" in said) == (True, True)
+    assert (read_running_password(saved), WEB in saved.cluster.running()) == ("first-db_password", True)
+    assert "up to date" in saved.ok("up")
+
+
+def test_what_a_new_cluster_has_generated_gives_way_and_what_was_given_stays(saved: Shop) -> None:
+    forget_cluster(saved)
+    set_secrets(saved, "given", "BACKUP_PASSWORD", "MAIL_PASSWORD")
+    saved.ok("secret", "set", "--generate", "API_KEY")
+    saved.ok("restore", "--yes")
+    assert read_words(saved) == dict(zip(NAMES, ("first", "first", "given", "given"), strict=True))
+
+
+def test_a_restore_takes_the_newest_backup_of_its_own_cluster(saved: Shop) -> None:
+    own = saved.cluster.backups[-1]
+    saved.cluster.backups.append(replace(own, time=time.time(), cluster="other", host="staging-1"))
+    assert saved.ok("backup", "ls").count("another cluster's, with staging-1") == 1
+    assert "another cluster" not in saved.ok("restore", "--yes")
+    records = saved.cluster.run(saved.cluster.api.volumes.read_records())
+    assert records.get_protection("shop").ended["restore"].plan.time == own.time
+    assert "warning: another cluster, with staging-1" in saved.ok("backup")
+    assert "warning" not in saved.ok("backup")
+
+
+def test_an_older_backup_is_known_by_its_volumes_and_none_of_another_cluster_expires() -> None:
+    kinds = [("", "lost"), ("", "id"), ("other", "id"), ("this", "id"), ("this", "id")]
+    backups = [
+        Backup(number, volumes=(SavedVolume("data", "m", volume),), number=number, cluster=cluster)
+        for number, (cluster, volume) in enumerate(kinds)
+    ]
+    marked = mark_owners(BackupList(tuple(backups)), "this", [Volume("data", "m", id="id")])
+    assert [backup.is_own for backup in marked.backups] == [None, True, False, True, True]
+    assert [backup.number for backup in choose_expired(backups, 9)] == [1, 3]
