@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from ...common.network import NO_OPTIONS, RELAY_ADDRESS, Route, RouteOptions, access_log, has_metadata, title
 from ...messages.connections import PROXY_STATUS
 from ...spec.proxy import HTTP, HTTPS
-from . import holding, route_rules
+from . import holding, route_rules, strictness
 from .checks import is_route
 from .view import View
 
@@ -37,29 +37,20 @@ _CHECK_SINGLE = (
     " observe layer4 error-limit 1 on-error fastinter"
 )
 _CLOSED = RouteOptions(allow=("0.0.0.0/32",))
-#: The request's host name in lower case, without a port or a dot at its end. No rule reads the header but these.
+#: The request's host name in lower case, without a port or a dot at its end.
 _HOST = "var(txn.host)"
-# A guard holds only if the proxy and the service read a request alike, so what can be read in two ways ends here.
-_ONE_READING = (
-    "acl malformed req.fhdr_cnt(host) eq 0 2:",
-    r"acl plain_host req.fhdr(host) -i -m reg '^([a-z0-9_-]+([.][a-z0-9_-]+)*[.]?|\[[0-9a-f:.]+\])(:[0-9]{1,5})?$'",
-    # HAProxy itself refuses a URL whose host is not that of the header
-    "acl plain_url url -i -m reg '^(https?://[][a-z0-9_.:-]+)?/[^#[:cntrl:]]*$'",
-    "acl malformed path -i -m reg '%([01][0-9a-f]|7f)'",
-    "acl malformed method CONNECT",
-    "http-request deny deny_status 400 if malformed or !plain_host or !plain_url",
-    "http-request set-header host \"%[req.fhdr(host),lower,regsub('[.]:',:),rtrim(.)]\""
-    " if { req.fhdr(host) -m reg '[A-Z]|[.](:|$)' }",
-    "http-request set-var(txn.host) req.fhdr(host),host_only",
-    # after any other upgrade, such as h2c, a connection would carry requests that no rule sees
-    "http-request del-header upgrade unless { req.fhdr_cnt(upgrade) eq 1 } { req.fhdr(upgrade) -i websocket }",
-)
 _CLAIMS_HTTPS = "{ req.hdr(x-forwarded-proto,-1) -i https }"
 #: Fits a request at port 80 that a trusted proxy has received by HTTPS.
 _WAS_HTTPS = "{ var(txn.was_https) -m found }"
 _HEALTHY = 'http-request return status 200 content-type text/plain string "the proxy is up"'
 #: Seconds for which a client or a service may be silent, and for which a stream of gRPC may.
 TIMEOUT, GRPC_TIMEOUT = 60, 86400
+#: Seconds for which a load balancer's connection may be idle. It answers 502 if we close one as it sends a request,
+#: so it has to close first: Google's does after 600 seconds.
+BALANCER_TIMEOUT = 620
+#: The bytes and the lines that the head of a request or of an answer may have. A request in flight holds several
+#: buffers of this size, so the proxy's memory under load grows with it; an idle connection holds none.
+HEAD_BYTES, HEAD_LINES = 32768, 250
 # journald takes the priority and the identifier from the line. The query is left out, as it may hold a token.
 _ACCESS_LOG = (
     "no log",
@@ -71,6 +62,8 @@ _HEAD = (
     "log stdout format raw local0 notice",
     # Nothing uses HAProxy's own HTTP client, for which each start and each check would read all CAs of the system.
     "httpclient.ssl.verify none",
+    f"tune.bufsize {HEAD_BYTES + 4096}",  # with room for 8 bytes a line, and for the headers that we add
+    f"tune.http.maxhdr {HEAD_LINES}",
     "user haproxy",
     "group haproxy",
     # a reload hands the listening sockets over
@@ -83,6 +76,7 @@ _HEAD = (
     f"timeout client {TIMEOUT}s",
     f"timeout server {TIMEOUT}s",
     "timeout http-request 10s",
+    f"timeout http-keep-alive {TIMEOUT}s",
     # what is no single request, such as a WebSocket, may rest for hours
     "timeout tunnel 24h",
     "option tcpka",
@@ -283,6 +277,7 @@ def _backend(application: str, route: Route, is_exact: bool) -> Iterator[str]:
     yield from _guards(route)
     if route.mode != "http":
         return
+    yield from strictness.STAY_BELOW if route.path else ()
     if is_exact:
         yield f"http-request deny deny_status 400 unless {{ path -m reg '^{route.path.replace('.', '[.]')}(/|$)' }}"
     yield from _answers(route)
@@ -292,9 +287,11 @@ def _backend(application: str, route: Route, is_exact: bool) -> Iterator[str]:
         yield f"http-request set-header X-Forwarded-Prefix {route.path}"
     yield "http-request set-header X-Forwarded-Proto https if { ssl_fc } !{ req.hdr(x-forwarded-proto) -m found }"
     yield "option forwardfor"
-    # What may have been done once already is not sent again, nor what the program has failed at, or still works on.
+    # Only a request that changes nothing, and that the program has not answered, is sent again. A 502 says that too:
+    # it comes from a web server in the replica, or before it, whose program is being replaced. A 503 is an answer,
+    # which asks for fewer requests, and a replica that is to stop gets none to answer so.
     yield "http-request disable-l7-retry unless { method GET HEAD OPTIONS }"
-    yield "retry-on conn-failure empty-response junk-response 502 503"
+    yield "retry-on conn-failure empty-response junk-response 502"
     yield f'http-error status 503 content-type text/plain string "no replica of {route.announced} is up"'
 
 
@@ -323,21 +320,15 @@ def _for_path(route: Route) -> str:
     return f"{{ var(txn.path){' -i' * route.options.guards} -m reg '{pattern}' }}" if route.path else ""
 
 
-def _paths(routes: Sequence[Route]) -> Iterator[str]:
-    """Yield the rules that judge a path as a service would read it, and refuse one that could be read in two ways."""
-    if not (with_paths := {one.host: one for one in routes if one.path}):
-        return
-    yield "http-request set-var(txn.path) path,url_dec,regsub(/+,/,g)"
-    yield r"acl unclear var(txn.path) -m reg '/[.][.]?([/;]|$)|\\|;.*/'"
-    # hosts that have no paths, maybe of other applications, are left alone
-    yield from ("acl name always_false", "acl wildcard always_false")
-    for one in (one for one in routes if one.host and one.host not in with_paths):
-        yield f"acl {'wildcard' if '*' in one.host else 'name'} {_is_host(one)}"
-    for host, one in sorted(with_paths.items()):
-        asked = f"{_for_host(one)} !name" if host else "!name !wildcard"
-        yield f"http-request deny deny_status 400 if {asked} unclear or {asked} !{{ var(txn.path) -m found }}"
-        # parsers of URLs take //a/admin for the path /admin of the host a
-        yield f"http-request replace-path '^/(/|%2[fF])+(.*)' '/\\2' if {asked}"
+def _refuse_unclear(routes: Sequence[Route], secure: Sequence[Route], guarded: Collection[str]) -> Iterator[str]:
+    """Yield the rules that refuse what could be read in two ways, for the hosts at which a guard needs that."""
+    by_host = {route.host: route for route in sorted((*routes, *secure), key=lambda one: one.precedence, reverse=True)}
+    levels = [
+        (_for_host(route), max(strictness.judge_host(host, some, guarded) for some in (routes, secure)))
+        for host, route in by_host.items()
+    ]
+    yield from strictness.ONE_TARGET
+    yield from strictness.list_rules(levels, any(route.path for route in (*routes, *secure)))
 
 
 def _admit_balancers(routes: Sequence[Route]) -> Iterator[str]:
@@ -384,8 +375,10 @@ def _choose_backend(served: Sequence[Served], *conditions: str) -> Iterator[str]
             yield f"use_backend {_backend_name(application, route)} if {condition}"
 
 
-def _frontend(served: Sequence[Served], secure: Sequence[Served], has_ipv6: bool) -> Iterator[str]:
-    """Yield the frontend of a port's routes. ``secure`` are those of :func:`_list_secure`."""
+def _frontend(
+    served: Sequence[Served], secure: Sequence[Served], guarded: Collection[str], has_ipv6: bool
+) -> Iterator[str]:
+    """Yield the frontend of a port's routes. ``secure`` are those of :func:`_list_secure`, ``guarded`` are services."""
     routes, tls_routes = [route for _application, route in served], [route for _application, route in secure]
     first = routes[0]
     tls = f" ssl crt-list {certificate_list(first.address, first.port)} {TLS}" if first.tls else ""
@@ -393,12 +386,15 @@ def _frontend(served: Sequence[Served], secure: Sequence[Served], has_ipv6: bool
     yield _bind(first.address, str(first.port)) + tls
     if has_ipv6 and not first.address:
         yield _bind("::", str(first.port)) + tls
-    if (longest := max(map(_timeout, (*routes, *tls_routes)))) > TIMEOUT:
+    longest = max(map(_timeout, (*routes, *tls_routes)))
+    if first.mode == "http" and any(route.trusted_proxies for route in (*routes, *tls_routes)):
+        yield f"timeout http-keep-alive {BALANCER_TIMEOUT}s"
+        longest = max(longest, BALANCER_TIMEOUT)  # which ends an idle connection too
+    if longest > TIMEOUT:
         yield f"timeout client {longest}s"
     yield from _ACCESS_LOG if any(one.options.access_log for one in (*routes, *tls_routes)) else ()
     yield from _admit_balancers(routes)
-    yield from _ONE_READING if first.mode == "http" else ()
-    yield from _paths([*routes, *(one for one in tls_routes if one.path)])
+    yield from _refuse_unclear(routes, tls_routes, guarded) if first.mode == "http" else ()
     yield from _mark_https(routes, tls_routes)
     for application, route in (one for one in served if one[1].challenges):
         yield f"use_backend {_backend_name(application, _challenges(route))} if {_for_host(route)} {CHALLENGES}"
@@ -467,10 +463,13 @@ def configuration(view: View, served: Sequence[Served], has_ipv6: bool, secret: 
         own = (route, _challenges(route)) if route.challenges else (route,)
         backends |= {_backend_name(application, one): (application, one) for one in own}
     routes = [route for _application, route in served]
+    # also the guards that only other machines have: a way around them may lead through this one
+    everywhere = (route for network in view.applications.values() for route in network.routes)
+    guarded_services = strictness.list_guarded((*routes, *everywhere))
     frontends = [
         line
         for _port, some in sorted(ports.items())
-        for line in _frontend(some, _list_secure(some[0][1], ports), has_ipv6)
+        for line in _frontend(some, _list_secure(some[0][1], ports), guarded_services, has_ipv6)
     ]
     guarded = [route for route in routes if route.options.guards]
     exact = {_backend_name(*one) for one in served if one[1].path and _needs_exact_path(one[1], guarded)}
