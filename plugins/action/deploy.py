@@ -118,7 +118,14 @@ class ActionModule(ClusterAction):
         sources = dataclasses.replace(sources, settings={name: asked[name] for name in SETTINGS})
         template = t.cast("t.Any", self._templar).template
         options = Options(
-            Policy(asked["timeout"], asked["monitor"], asked["rollback"], asked["new_volumes"], asked["adopt"]),
+            Policy(
+                asked["timeout"],
+                asked["monitor"],
+                asked["rollback"],
+                asked["new_volumes"],
+                asked["adopt"],
+                accept_losses=tuple(asked["accept_losses"]),
+            ),
             dry_run=bool(self._task.check_mode),
             wait=asked["wait"],
             pull=asked["pull"],
@@ -145,6 +152,7 @@ class ActionModule(ClusterAction):
             "release": outcome.running.number if outcome.running else 0,
             "verdict": outcome.describe_verdict(),
             "changes": [dataclasses.asdict(change) for change in outcome.plan.changes],
+            "losses": [loss.name for loss in outcome.plan.losses],
             "addresses": [{**dataclasses.asdict(one), "advice": list(one.advice)} for one in addresses],
             "warnings": [
                 *outcome.plan.warnings,

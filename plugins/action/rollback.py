@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import typing as t
+from dataclasses import replace
 
 from ..plugin_utils._application import ApplicationAction, Values, describe_release
 
@@ -33,6 +34,7 @@ class ActionModule(ApplicationAction):
             require_application(cluster.state(asked["application"])),
             _Agreeing() if asked["force"] else Observer(),
         )
+        options = replace(options, policy=replace(options.policy, accept_losses=tuple(asked["accept_losses"])))
         outcome = operations.roll_back(cluster, state, asked["release"] or 0, options, observer)
         result = describe_release(outcome)
         return {**result, "changed": result["changed"] or outcome.status is not None}

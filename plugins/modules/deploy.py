@@ -80,7 +80,7 @@ options:
         elements: str
         default: []
   state:
-    description: V(absent) removes the application and its history, but its volumes only if it is a clone.
+    description: V(absent) removes the application. Its volumes, history and certificates stay, unless it is a clone.
     type: str
     choices: [present, absent]
     default: present
@@ -109,10 +109,15 @@ options:
     description: Whether the task succeeds although a replica that was waiting for its machine before still does.
     type: bool
     default: false
-  new_volumes:
+  accept_losses:
     description:
-      - Whether services may start with empty volumes although machines that may have their data are away, although
-        they have had data under another name, or although their folder on the controller cannot be copied.
+      - The losses with which the task goes on, by the names that its refusal gives, such as V(protection:backup), or by
+        their kinds, such as V(service).
+    type: list
+    elements: str
+    default: []
+  new_volumes:
+    description: The same as V(data) in O(accept_losses).
     type: bool
     default: false
   adopt:
@@ -177,6 +182,11 @@ changes:
   type: list
   elements: dict
   sample: [{service: shop-web, action: update, detail: image}]
+losses:
+  description: The names of the losses that the task has accepted.
+  type: list
+  elements: str
+  returned: success
 addresses:
   description:
     - Each port and host name, with C(service), C(url), C(answers), C(message) and C(advice).

@@ -31,6 +31,13 @@ options:
     description: Whether to go on although the rollback removes services, or starts an older image on newer data.
     type: bool
     default: false
+  accept_losses:
+    description:
+      - The losses with which the task goes on, by the names that its refusal gives, such as V(protection:backup), or by
+        their kinds, such as V(service).
+    type: list
+    elements: str
+    default: []
   wait:
     description: Whether to wait for the end of the release's watch. The task always waits until all replicas are up.
     type: bool

@@ -52,12 +52,12 @@ print(commits / 5)
 class Database(Shop):
     port = 5432
 
-    def up_with(self, **ours: str) -> None:
+    def up_with(self, *words: str, **ours: str) -> None:
         services = {"db": {**DB, "ports": [f"{self.port}:5432"]}}
         self.write(
             {"compose.yaml": json.dumps({"services": services, "volumes": {"data": {}}, "x-flotilla": {"db": ours}})}
         )
-        self.up()
+        self.up("--monitor=0", *words)
 
     def machine(self) -> str:
         return self.host(f"{self.name}_data")
@@ -108,7 +108,7 @@ def test_rates(shop: Database) -> None:
     plain.port, pooled.port = 5433, 5434
     pooled.up_with(standby="1m")
     for one in (plain, pooled):
-        one.up_with()
+        one.up_with("--accept-loss=protection:standby")
         one.fill(1)
     turns: dict[str, list[tuple[float, float]]] = {}
     for one in (plain, pooled, shop, shop, pooled, plain):

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from support.planning import Planned, StillCluster, plan_sources, report, service_plan
+from support.planning import Planned, StillCluster, list_rollback_losses, plan_sources, report, service_plan
 
 from flotilla.deploy.sources import Sources
 from flotilla.messages.machine_calls import ListResources, StopContainers
@@ -133,7 +133,7 @@ BUILT = {"name": "shop-db", "image": "shop-db", "volumes": ["/state"]}
         (NOTES, {**NOTES, "global": True, "volumes": ["other:/data"]}, "an empty other at /data"),
         (NOTES, {**NOTES, "global": True}, ""),
         (BUILT, {**BUILT, "image": "not-pulled-yet", "volumes": []}, ""),
-        (NOTES, {**NOTES, "volumes": []}, ""),
+        (NOTES, {**NOTES, "volumes": []}, "no volume at /data"),
         (BUILT, {**BUILT, "volumes": ["shop_db_state:/state"]}, ""),
     ],
 )
@@ -172,8 +172,8 @@ def test_no_rollback_returns_to_a_volume_that_was_left(left: list[Volume], said:
     first, there = running([NOTES]), running([{**NOTES, "volumes": ["other:/data"]}])
     records = [*left, replace(RECORD, name="other")]
     state = StillCluster(there["stored"], BOTH, current=there["current"], volumes=records).state("shop")
-    (error,) = plan_rollback(first["current"], state).errors
-    assert f"would start with {said} at /data" in error
+    (loss,) = list_rollback_losses(first["current"], state)
+    assert f"would start with {said} at /data" in loss
     assert said in service_plan([NOTES], **there, volumes=records).errors[0]
 
 

@@ -66,9 +66,10 @@ def test_from_up_to_down(shop: Shop) -> None:
     assert "update web (image, environment)" in shop.ok("-p", "shop", "history").splitlines()[2]
 
     assert shop.ok("down").endswith("shop is removed.\n")
-    assert (shop.cluster.units(), shop.files(), shop.cluster.states()) == ({}, [], [])
-    assert (shop.cluster.run(shop.cluster.store.releases()), shop.cluster.networks()) == ([], {})
+    assert (shop.cluster.units(), shop.cluster.networks(), shop.cluster.states()) == ({}, {}, [])
     assert "has no application shop: deploy it" in shop.refused("ps")
+    assert shop.ok("down", "-v").endswith("shop is removed.\n")
+    assert (shop.cluster.run(shop.cluster.store.releases()), shop.files()) == ([], [])
     assert shop.ok("down") == "The cluster has no application shop.\n"
 
 

@@ -69,7 +69,7 @@ def test_a_secret_reaches_its_service_and_nothing_shows_it(shop: Shop, monkeypat
     assert "get their earlier values, until the next deployment: PASSWORD" in shop.refused("rollback")
     shop.ok("rollback", "--yes")
     assert "canary-1" in read_files(shop)
-    shop.ok("down")
+    shop.ok("down", "-v")
     assert [one["name"] for one in json.loads(shop.ok("secret", "ls", "--format=json"))] == ["PASSWORD"]
     shop.ok("secret", "rm", "--yes", "PASSWORD")
     assert shop.files() == []

@@ -20,7 +20,7 @@ import pytest
 from hypothesis import HealthCheck, event, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
-from support.planning import StillCluster, plan_sources, report
+from support.planning import StillCluster, list_rollback_losses, plan_sources, report
 from support.seed import HISTORIES
 from world import A, B, C, World
 
@@ -62,6 +62,7 @@ from flotilla.plan.data import own_data
 from flotilla.plan.isolation import isolate
 from flotilla.plan.release import Known, ReleasePlan, plan_rollback
 from flotilla.spec.deployment import Deployment
+from flotilla.spec.request import Policy
 from flotilla.store.keys import Keys
 from flotilla.store.model import Machine, Target, Unit, encode_machine
 
@@ -74,6 +75,9 @@ with_standby = st.dictionaries(
     st.sampled_from(["db", "web"]), st.tuples(st.sampled_from([["rows"], ["rows", "files"]]), st.just(2)), min_size=1
 )
 Rows = tuple[int, ...]
+
+#: All but data may go, so that services and standbys come and go.
+POLICY = Policy(accept_losses=("service", "protection"))
 
 
 class Stored(NamedTuple):
@@ -366,7 +370,7 @@ class Histories(RuleBasedStateMachine):
 
     def submit(self, application: dict[str, tuple[list[str], int]], more: dict[str, Any]) -> None:
         services = [{**service(name, *one), **(more if one[0] else {})} for name, one in application.items()]
-        planned = plan_sources(Sources("shop", services=services), self.cluster())
+        planned = plan_sources(Sources("shop", services=services), self.cluster(), policy=POLICY)
         if not planned.errors:
             self.roll_out(planned.plan)
 
@@ -378,8 +382,9 @@ class Histories(RuleBasedStateMachine):
     @precondition(lambda self: self.releases)
     @rule(back=st.integers(1, 4))
     def roll_back(self, back: int) -> None:
-        plan = plan_rollback(self.releases[-min(back, len(self.releases))], self.cluster().state("shop"))
-        if not plan.errors:
+        target, state = self.releases[-min(back, len(self.releases))], self.cluster().state("shop")
+        plan = plan_rollback(target, state)
+        if not (plan.errors or list_rollback_losses(target, state)):
             self.roll_out(plan)
 
     @precondition(lambda self: len(self.world.machines) > 1)

@@ -36,11 +36,12 @@ from flotilla.messages.machine_requests import Image, MachineReport, MachineRequ
 from flotilla.messages.releases import ClusterMachine, ClusterState, Release, ReleaseStatus, StoredUnit
 from flotilla.messages.volumes import Volume, VolumeStatus
 from flotilla.plan import planner
-from flotilla.plan.release import Known, ReleasePlan, list_served_certificates
+from flotilla.plan.losses import list_losses
+from flotilla.plan.release import Known, ReleasePlan, list_served_certificates, plan_rollback
 from flotilla.plan.render.files import files_of
 from flotilla.spec.project_files import unpack
 from flotilla.spec.replica import ReplicaSpec
-from flotilla.spec.request import Policy, ReleaseRequest
+from flotilla.spec.request import Policy, ReleaseRequest, RollBack
 
 #: A real version is a hash with the cluster's key.
 VERSION = "0" * 16
@@ -257,6 +258,12 @@ def plan_sources(sources: Sources, cluster: StillCluster, **options: Any) -> Pla
     except RefusedError as error:
         planned.errors = error.errors
     return planned
+
+
+def list_rollback_losses(target: Release, state: ClusterState) -> list[str]:
+    """Return a sentence for each loss of a rollback."""
+    request = ReleaseRequest(state.application.base, "token", roll_back=RollBack())
+    return [loss.text for loss in list_losses(request, Known(state), plan_rollback(target, state))]
 
 
 def service_plan(

@@ -13,6 +13,7 @@ service_builds: true
 
 # Whether services may start with empty volumes although machines that may have their data do not answer,
 # although they have had data under another name, or although their folder on the controller cannot be copied.
+service_accept_losses: []
 service_new_volumes: false
 
 # Whether to take the application over from docker compose on one of the machines, with its data.

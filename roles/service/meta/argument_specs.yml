@@ -43,9 +43,14 @@ argument_specs:
         description: Whether the images that these files describe with C(build) may be built.
         type: bool
         default: true
+      service_accept_losses:
+        description: The losses with which a deployment goes on, by the names that its refusal gives, such as
+          V(protection:backup), or by their kinds, such as V(service).
+        type: list
+        elements: str
+        default: []
       service_new_volumes:
-        description: Whether services may start with empty volumes although machines that may have their data do not answer,
-          although they have had data under another name, or although their folder on the controller cannot be copied.
+        description: The same as V(data) in O(service_accept_losses).
         type: bool
         default: false
       service_adopt:
@@ -59,7 +64,7 @@ argument_specs:
         type: str
         default: ""
       service_state:
-        description: V(absent) removes the whole application and its history, but not its volumes.
+        description: V(absent) removes the whole application. Its volumes, history and certificates stay.
         type: str
         choices: [present, absent]
         default: present

@@ -16,6 +16,7 @@
     wait: "{{ service_wait }}"
     rollback: "{{ service_rollback }}"
     allow_downtime: "{{ service_allow_downtime }}"
+    accept_losses: "{{ service_accept_losses }}"
     new_volumes: "{{ service_new_volumes }}"
     adopt: "{{ service_adopt }}"
     build: "{{ service_builds }}"

@@ -156,7 +156,7 @@ class ProjectPaths:
             self._refuse_copy(source, tree, self._place)
         elif tree.error:
             sentence = f"{source} is not copied to its volume ({tree.error})"
-            hint = f"bring it once with 'flotilla volume cp {source} {volume}:', or go on without it by --new-volumes"
+            hint = f"bring it once with 'flotilla volume cp {source} {volume}:'"
             self.brought.uncopied[volume] = self._report.sentence(self._place, f"{sentence}: {hint}")
             self._report.warn(self._place, f"{sentence}, so edits do not arrive: keep what you edit in another folder")
         if not tree.file and all(one.path in _PLACEHOLDERS for one in tree.entries[1:]):

@@ -6,8 +6,9 @@
 from __future__ import annotations
 
 import os
+import re
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -15,9 +16,12 @@ from ..client.applications import Cluster
 from ..common.unit.name import APPLICATION_NAME
 from ..compose.config import Config
 from ..compose.project import ComposeProject
+from ..compose.source import find_name
 from ..messages.machine_requests import Image, MachineReport
+from ..messages.origin import Checkout, Origin
 from ..messages.releases import ClusterState
 from ..messages.secrets import show_placeholders
+from ..messages.service_names import service_name
 from ..plan.data import with_image_volumes
 from ..plan.errors import Conflict
 from ..plan.validation import name_errors, validate
@@ -27,7 +31,7 @@ from ..spec.protection import SETTINGS
 from ..spec.proxy import Proxy
 from ..spec.secret_uses import find_misplaced
 from ..spec.service import Service
-from .checkout import commit_of
+from .checkout import commit_of, describe_checkout
 from .errors import RefusedError
 from .sources import Sources
 
@@ -61,6 +65,39 @@ class Application:
     def commit(self) -> str:
         """Return the git commit that the sources are from, or ""."""
         return commit_of(self._project.config.folder if self._project else self._sources.folder)
+
+    def describe_checkout(self, earlier: Origin | None) -> Checkout | None:
+        """Return where the sources are from, given the origin of the current release; None without a compose file."""
+        if self._project is None:
+            return None
+        config, sources = self._project.config, self._sources
+        checkout = describe_checkout(config, sources.list_files(), earlier)
+        of_folder = re.sub("[^a-z0-9_-]", "", os.path.basename(config.folder).lower()).lstrip("_-")
+        return replace(
+            checkout,
+            origin=replace(checkout.origin, has_lists=bool(sources.services or sources.proxies)),
+            is_named_by_folder=self.name == of_folder and not (sources.name or find_name(config.source.contents())),
+            is_command=sources.is_command,
+        )
+
+    def add_inactive(self, running: Collection[str], cluster: Cluster, clone_of: str) -> tuple[Application, list[str]]:
+        """Return it with the profiles of these services on too, and the services that this adds. Raises CtlError.
+
+        Only the files have all that the routes of those services need, such as certificates.
+        """
+        if self._project is None:
+            return self, []
+        config = self._project.config
+        active = config.model["services"]
+        written = {name for services in config.source.values("services") for name in services} - active.keys()
+        resting = (name for name in sorted(written) if service_name(self.name, name) in running)
+        if not (more := [str(profile) for name in resting for profile in config.source.entries(name, "profiles")[:1]]):
+            return self, []
+        profiles = [*(profile for service in active.values() for profile in service.get("profiles") or ()), *more]
+        sources = replace(self._sources, variables={**self._sources.variables, "COMPOSE_PROFILES": ",".join(profiles)})
+        config = sources.read_compose(list_secret_names(cluster, self.name, clone_of))
+        added = [service_name(self.name, name) for name in config.model["services"] if name not in active]
+        return Application(sources, config), added
 
     def deployment(self, state: ClusterState, images: Mapping[str, Image]) -> tuple[Deployment, list[str]]:
         """Return the valid deployment, and warnings. Raises RefusedError.

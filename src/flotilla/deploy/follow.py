@@ -19,6 +19,7 @@ from ..client.applications import Cluster
 from ..client.standbys import await_standbys, find_standbys
 from ..common import codec
 from ..messages.errors import CtlError, RejectedError, UnreachableError
+from ..messages.losses import Loss
 from ..messages.machine_calls import decode_results
 from ..messages.releases import DEPLOYED, MONITORING, Application, ReleaseStatus
 from ..messages.service_names import name_replicas
@@ -51,6 +52,10 @@ class Observer:
         """Return if a person agrees to what these sentences say. Raises CtlError."""
         raise RefusedError([*questions, "Agree to that with --yes, or with force: true in a playbook"])
 
+    def accept(self, losses: Sequence[Loss]) -> None:
+        """Return if a person accepts these losses. Raises CtlError."""
+        raise RefusedError(loss.explain_refusal() for loss in losses)
+
     def planned(self, plan: ReleasePlan) -> None:
         """The preflight has passed, and these changes are about to be made."""
 
@@ -80,7 +85,18 @@ def fetch_plan(cluster: Cluster, application: str, request: ReleaseRequest) -> R
         limit = f"{size // 2**20} MiB when they are sent, and {REQUEST_MAX // 2**20} are allowed"
         raise RefusedError([f"the files of {application} take {limit}: put the large ones into an image or a volume"])
     plan = cluster.plan(application, body, ReleasePlan)
+    if request.deploy:
+        losses = (loss.explain_refusal() for loss in plan.list_unaccepted(request.policy))
+        plan = replace(plan, errors=(*plan.errors, *losses), losses=tuple(filter(request.policy.accepts, plan.losses)))
     return replace(plan, reports=tuple(map(decode_results, plan.reports)))
+
+
+def accept_losses(request: ReleaseRequest, plan: ReleasePlan, observer: Observer) -> ReleaseRequest:
+    """Return a request that accepts all losses of its plan, once a person has. Raises CtlError."""
+    if losses := plan.list_unaccepted(request.policy):
+        observer.accept(losses)
+    names = (*request.policy.accept_losses, *(loss.name for loss in losses))
+    return replace(request, policy=replace(request.policy, accept_losses=names))
 
 
 def submit(cluster: Cluster, application: str, request: ReleaseRequest) -> tuple[Application, int]:

@@ -45,6 +45,7 @@ class JobVariables:
     service_monitor: int = key("", default=Policy.monitor)
     service_rollback: bool = key("", default=Policy.rollback)
     service_new_volumes: bool = key("", default=Policy.new_volumes)
+    service_accept_losses: Sequence[str] = key("", default=())
     service_adopt: bool = key("", default=Policy.adopt)
     service_builds: bool = key("", default=True)
     service_pull: str = key("", default="", choices=("", "missing", "always", "never"))
@@ -58,6 +59,7 @@ class _Journal(Observer):
     def planned(self, plan: ReleasePlan) -> None:
         for line in (
             *(f"warning: {text}" for text in plan.warnings),
+            *(f"lose {loss.name}" for loss in plan.losses),
             *(f"{one.action} {one.service}" for one in plan.changes),
         ):
             tell(line)
@@ -92,6 +94,7 @@ def deploy_compose(
             given.service_rollback,
             given.service_new_volumes,
             given.service_adopt,
+            accept_losses=tuple(given.service_accept_losses),
         ),
         pull=given.service_pull,
         allow_downtime=given.service_allow_downtime,

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from ..client.applications import Cluster
 from ..messages.errors import CtlError, RejectedError
+from ..messages.losses import LossKind
 from ..messages.machine_calls import ListResources
 from ..messages.machine_requests import MachineRequest
 from ..messages.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState
@@ -22,6 +23,7 @@ from .apply import Options, Outcome
 from .errors import RefusedError, ReleaseFailedError
 from .follow import (
     Observer,
+    accept_losses,
     await_network,
     await_standby,
     check_unlocked,
@@ -40,6 +42,7 @@ def _carry_out(
     plan = fetch_plan(cluster, state.application.name, request)
     if plan.refusals:
         raise RefusedError(plan.refusals)
+    request = accept_losses(request, plan, observer)
     observer.planned(plan)
     for text in plan.questions if options.dry_run else ():
         observer.warn(text)
@@ -50,6 +53,7 @@ def _carry_out(
         plan.changes
         or (request.apply_secrets and plan.release.secrets != state.release.secrets)
         or (plan.release.removes and state.application.releases)
+        or (request.remove_history and state.removed)
         or state.application.needs_new_verdict
         or not all(one.up for one in state.own_units)
     )
@@ -67,9 +71,17 @@ def remove(
     observer: Observer,
     volumes: Mapping[str, Sequence[str]] | None = None,
 ) -> Outcome:
-    """Remove an application's units, files and history, and of its volumes these on each machine. Raises CtlError."""
-    going = {machine: tuple(names) for machine, names in (volumes or {}).items()}
-    request = replace(options.make_request(state), remove=True, remove_volumes=going)
+    """Remove an application's units. Raises CtlError.
+
+    :param volumes: by machine, those that the user has agreed to lose with the history and the certificates; None to
+        keep all of that
+    """
+    request = replace(options.make_request(state), remove=True)
+    if volumes is not None:
+        going = {machine: tuple(names) for machine, names in volumes.items()}
+        named = {f"{LossKind.DATA}:{name}" for names in going.values() for name in names}
+        policy = replace(request.policy, accept_losses=(*sorted(named), LossKind.HISTORY, LossKind.CERTIFICATE))
+        request = replace(request, remove_volumes=going, remove_history=True, policy=policy)
     return _carry_out(cluster, state, request, replace(options, wait=True), observer)
 
 
@@ -155,10 +167,10 @@ def volumes_of(cluster: Cluster, state: ClusterState) -> dict[str, list[str]]:
     keys = {one.key for one in own if "/" not in one.name}
     if not state.application.clone:
         # there is no description after a first release that was rolled back, or a removal that has left volumes
-        shared |= (Deployment.from_json(state.release.description) or Deployment("")).external
-        shared.update(state.application.external)
+        shared |= (Deployment.from_json(state.earlier.description) or Deployment("")).external
+        shared.update((state.removed or state.application).external)
         keys.update((machine, name) for machine, names in state.release.remove_volumes.items() for name in names)
-        keys |= _find_on_machines(cluster, state) if state.release.volumes else set()
+        keys |= _find_on_machines(cluster, state) if state.earlier.volumes else set()
     found: dict[str, list[str]] = {}
     for machine, name in sorted(key for key in keys if key[1] not in shared):
         found.setdefault(machine, []).append(name)
@@ -166,11 +178,14 @@ def volumes_of(cluster: Cluster, state: ClusterState) -> dict[str, list[str]]:
 
 
 def _find_on_machines(cluster: Cluster, state: ClusterState) -> set[tuple[str, str]]:
-    """Return machine and name of each volume of the current release, with or without a record."""
+    """Return machine and name of each volume of the last release, with or without a record."""
     reports = cluster.ask(MachineRequest.of(ListResources()))
     if reports and (silent := [*state.missing, *(report.name for report in reports if report.unreachable)]):
         raise RefusedError(
             [f"{', '.join(silent)} did not answer, and may have volumes: try again then, or leave out -v"]
         )
+    # after a ``down`` another application may have taken one over
+    others = {one.name for one in state.volumes if one.application not in ("", state.application.name)}
+    own = {*state.earlier.volumes} - (others if state.last_release else set())
     having = {one.machine: {*one.get(ListResources).volumes, *one.get(ListResources).copies} for one in reports}
-    return {(machine, name) for machine, names in having.items() for name in names & {*state.release.volumes}}
+    return {(machine, name) for machine, names in having.items() for name in names & own}

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 from ..compose.config import Config, Selection, read_config
 from ..compose.install import ComposeError
+from ..compose.program import files_of
 from ..compose.project_name import find_plain_name
 from .errors import RefusedError
 
@@ -27,6 +28,7 @@ class Sources:
     :ivar variables_hint: where the user can set a variable that is missing; "" for the environment and ``.env``
     :ivar settings: ``backup`` and ``verify``, each as a dictionary; they replace those of the compose files
     :ivar env_files: paths of files with variables, in place of ``.env``
+    :ivar is_command: whether a command line has given them, which has no way to add ``services`` or ``proxies``
     """
 
     name: str = ""
@@ -38,11 +40,17 @@ class Sources:
     variables_hint: str = ""
     settings: Mapping[str, object] = field(default_factory=dict)
     env_files: Sequence[str] = ()
+    is_command: bool = False
 
     @property
     def selection(self) -> Selection:
         variables = {key: str(value) for key, value in self.variables.items()}
         return Selection(self.compose, self.folder, self.name, variables, self.env_files)
+
+    def list_files(self) -> list[str]:
+        """Return the absolute paths of the compose files, once they have been read."""
+        paths = (os.path.abspath(os.path.join(self.folder, os.path.expanduser(path))) for path in self.compose)
+        return [file for path in paths for file in files_of(path, self.selection.variables)]
 
     def read_name(self) -> str:
         """Return the name of the application. Raises RefusedError."""

@@ -48,7 +48,8 @@ class Checkout:
         """Return what an earlier release was made of and this is not. A file that was renamed does not count."""
         gone = [name for name in earlier.files if name not in self.origin.files]
         if len(self.origin.files) >= len(earlier.files):
-            gone = [name for name in gone if name in self.unread_files]
+            # who names a file for production in place of the one that is read by default means that
+            gone = [name for name in gone if name in self.unread_files and "compose.override." not in name]
         if earlier.has_lists and self.is_command:
             gone.append("the lists of a playbook")
         return gone

@@ -26,6 +26,7 @@ from ..common.unit.claim import NO_CLAIMS, Claims
 from ..common.unit.option import UnitOption
 from ..common.unit.records import BUILT
 from .connections import AddressReport
+from .origin import Origin
 from .protection import RestorePlan
 from .takeover import Takeover
 from .verdict import Finding, Verdict
@@ -129,7 +130,7 @@ class Release:
     :ivar migrations: units that run once in this release
     :ivar remove_files: names of files to remove when it is deployed
     :ivar remove_files_on_undo: names of files to remove when it is rolled back
-    :ivar removes: whether the application ends with it, and its records and files go
+    :ivar removes: whether the application ends with it
     :ivar network: its services' names and its routes
     :ivar undo_network: the same before it
     :ivar undoes_network: whether a rollback has to bring that back, even if ``undo`` has no unit
@@ -139,6 +140,8 @@ class Release:
     :ivar restarts: replicas that stay as they are, but were started before one of their environment files changed
     :ivar remove_volumes: for a removal, by the id of each machine, the volumes and copies that go after the units
     :ivar takeover: docker compose's stopped containers, which go when it is deployed and run again after its rollback
+    :ivar origin: None if it has no compose file, or is from before protocol 4
+    :ivar remove_history: for a removal, whether the earlier releases and the certificates go too
     """
 
     units: tuple[ReleaseUnit, ...] = ()
@@ -167,6 +170,8 @@ class Release:
     restarts: tuple[str, ...] = ()
     takeover: Takeover | None = None
     remove_volumes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    origin: Origin | None = None
+    remove_history: bool = False
 
     @property
     def removed_units(self) -> set[str]:
@@ -208,6 +213,7 @@ class ReleaseStatus:
     :ivar unobserved: whether the verdict is unknown because replicas could not be observed at the end of the watch
     :ivar answered: the keys of the addresses that answered before it; None until they were tried
     :ivar addresses: what its addresses did when it was judged
+    :ivar has_removed: whether it is a ``down`` that has ended
     """
 
     number: int = 0
@@ -231,6 +237,7 @@ class ReleaseStatus:
     addresses: tuple[AddressReport, ...] = ()
     way_back: str = ""
     ends_early: bool = False
+    has_removed: bool = False
 
     def __post_init__(self) -> None:
         """Derive the verdict of a release that has not stayed up, and of one that protocol 2 has stored without any."""
@@ -280,6 +287,8 @@ class ReleaseStatus:
 
     def summary(self, application: str) -> str:
         """Return what the release does in a few words, such as ``update web (image)``."""
+        if self.has_removed:
+            return "down"
         if self.rollback_to:
             return f"rollback to {self.rollback_to}"
         changes = [
@@ -342,8 +351,15 @@ class Application:
 
     @property
     def current(self) -> ReleaseStatus | None:
-        """The newest release that was not rolled back: the one whose units the cluster has."""
-        return next((release for release in reversed(self.releases) if release.state != ROLLED_BACK), None)
+        """The newest release that was not rolled back: the one whose units the cluster has; None after a ``down``."""
+        newest = next((release for release in reversed(self.releases) if release.state != ROLLED_BACK), None)
+        return None if newest and newest.has_removed else newest
+
+    @property
+    def last_run(self) -> ReleaseStatus | None:
+        """The current release, or after a ``down`` the one that was."""
+        stayed = (release for release in reversed(self.releases) if release.state != ROLLED_BACK)
+        return next((release for release in stayed if not release.has_removed), None)
 
     @property
     def active(self) -> ReleaseStatus | None:
@@ -450,6 +466,8 @@ class ClusterState:
     :ivar volumes: the records of all applications
     :ivar hosts: the names of machines that are away, by id
     :ivar etcd_members: how many there are; 0 until the leader has counted them
+    :ivar removed: the history that ``down`` has left, until the next release takes it up
+    :ivar last_release: the content of the release that ran before that ``down``, while no later one runs
     """
 
     application: Application
@@ -462,6 +480,13 @@ class ClusterState:
     volumes: tuple[Volume, ...] = ()
     hosts: Mapping[str, str] = field(default_factory=dict)
     etcd_members: int = 0
+    removed: Application | None = None
+    last_release: Release | None = None
+
+    @property
+    def earlier(self) -> Release:
+        """The release that a new one is compared with: the current one, or the last before a ``down``."""
+        return self.last_release or self.release
 
     @property
     def own_network(self) -> ApplicationNetwork:

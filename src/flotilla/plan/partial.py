@@ -6,12 +6,14 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from ..common import codec
+from ..messages.service_names import short_name
 from ..spec.deployment import Deployment
 from ..spec.proxy import Listen
+from ..spec.request import Deploy, Policy
 from ..spec.service import Service
 from .errors import PlanError
 
@@ -34,9 +36,15 @@ def _list_entries(deployment: Deployment, service: str) -> list[str]:
     return sorted(json.dumps(codec.encode(entry), sort_keys=True) for entry in entries)
 
 
-def keep_others(new: Deployment, old: Deployment, only: Collection[str]) -> tuple[Deployment, list[Service]]:
-    """Return the deployment of some services with all others as a release has them, and those. Raises PlanError."""
-    kept = [one for one in old.services if one.name not in only]
+def keep_others(deploy: Deploy, old: Deployment, policy: Policy) -> tuple[Deployment, list[Service]]:
+    """Return a deployment with the services that stay as a release has them, and those. Raises PlanError.
+
+    Those are all but ``deploy.only``, or else the ones whose profile is off.
+    """
+    new = deploy.deployment
+    only = deploy.only or [service.name for service in new.services if service.name not in deploy.inactive]
+    resting = [name for name in deploy.inactive if not policy.removes_orphan(short_name(new.name, name))]
+    kept = [one for one in old.services if one.name not in only and (deploy.only or one.name in resting)]
     services = [*kept, *(one for one in new.services if one.name in only)]
     names = {one.name for one in services}
     left_out = {one.name for one in new.services} - names
@@ -47,7 +55,7 @@ def keep_others(new: Deployment, old: Deployment, only: Collection[str]) -> tupl
         if other not in names
     ]
     errors += [
-        f"the ports or host names of service {one.name} would change too: name it, or deploy all services"
+        f"the ports or host names of service {one.name} would change too: name it, or deploy all with their profiles"
         for one in kept
         if _list_entries(new, one.name) != _list_entries(old, one.name)
     ]

@@ -15,7 +15,9 @@ from dataclasses import replace
 
 from ..common.unit.file import check_options, check_requirements
 from ..common.unit.name import validate_unit_name
+from ..messages.losses import find_name_errors
 from ..messages.machine_requests import MachineRequest
+from ..messages.origin import Origin
 from ..messages.protection import RestorePlan
 from ..messages.releases import ClusterState, Release
 from ..spec import keys, secret_uses
@@ -23,7 +25,7 @@ from ..spec.deployment import Deployment
 from ..spec.proxy import Proxy
 from ..spec.request import Deploy, Policy, ReleaseRequest, RollBack
 from ..spec.service import Service
-from . import clones, network, ownership, preflight, rollback, takeover
+from . import clones, losses, network, ownership, preflight, rollback, takeover
 from .errors import PlanError
 from .release import Known, ReleasePlan, plan_release, plan_removal, plan_rollback, plan_scale, plan_secrets
 from .validation import IMAGE, MOST_REPLICAS, validate
@@ -63,8 +65,9 @@ def validate_request(application: str, request: ReleaseRequest, now: float) -> l
     errors = [] if request.token else ["token is empty: give a text that no other request has"]
     if sum(map(bool, (request.deploy, request.roll_back, request.scale, request.remove, request.apply_secrets))) != 1:
         errors.append("give exactly one of deploy, roll_back, scale, apply_secrets and remove")
-    if request.remove_volumes and not request.remove:
-        errors.append("remove_volumes is for the end of an application: give remove too")
+    if (request.remove_volumes or request.remove_history) and not request.remove:
+        errors.append("remove_volumes and remove_history are for the end of an application: give remove too")
+    errors += find_name_errors(request.policy.accept_losses)
     errors += [
         f"{name} is {text[:40]!r}: give one line of at most {_TEXT_MAX} characters"
         for name, text in (("token", request.token), ("author", request.author), ("commit", request.commit))
@@ -89,9 +92,16 @@ def _plan_clone(deployment: Deployment, deploy: Deploy, known: Known, policy: Po
     if known.source:
         deployment, seed = clones.inherit_hostnames(deployment, known.source), clones.plan_seed(deployment, known)
         known = replace(known, state=replace(state, volumes=(*state.volumes, *(one.volume for one in seed.volumes))))
-        policy = replace(policy, new_volumes=True)  # no machine that is away has data of a new clone
     plan = plan_release(deployment, {pin.reference: pin for pin in deploy.images}, known, policy)
     return clones.complete_plan(plan, deploy.clone, seed, state)
+
+
+def _choose_origin(deploy: Deploy, known: Known) -> Origin | None:
+    """Return the origin of a new release, which is also that of the services that stay as they are."""
+    earlier, checkout = known.state.release.origin, deploy.checkout
+    if checkout and earlier and known.staying:
+        return checkout.add_to(earlier)
+    return checkout.origin if checkout else None
 
 
 def _plan_deploy(deploy: Deploy, known: Known, policy: Policy) -> ReleasePlan:
@@ -112,7 +122,7 @@ def _plan_deploy(deploy: Deploy, known: Known, policy: Policy) -> ReleasePlan:
     return replace(
         plan,
         errors=(*plan.errors, *(() if reports is None else preflight.errors(deployment, plan.release, state, reports))),
-        release=replace(plan.release, takeover=deploy.taken_over),
+        release=replace(plan.release, takeover=deploy.taken_over, origin=_choose_origin(deploy, known)),
         versions=known.versions,
         new_files=known.new_files,
         reports=tuple(reports or ()),
@@ -172,7 +182,8 @@ def plan_request(request: ReleaseRequest, known: Known) -> ReleasePlan:
     Raises VersionError if a later version has stored the application's description.
     """
     if request.remove:
-        return plan_removal(known.state, request.policy, request.remove_volumes)
+        plan = plan_removal(request, known.state)
+        return replace(plan, losses=losses.list_losses(request, known, plan))
     known = replace(known, state=ownership.reserve_networks(known.state, known.pending))
     try:
         if request.deploy:
@@ -185,6 +196,7 @@ def plan_request(request: ReleaseRequest, known: Known) -> ReleasePlan:
             plan = _plan_scale(request.scale, known.state)
     except PlanError as error:
         return ReleasePlan(errors=error.args)
+    plan = replace(plan, losses=losses.list_losses(request, known, plan))
     conflicts = ownership.find_conflicts(plan.release, known.state, known.pending)
     return replace(plan, conflicts=conflicts, errors=(*plan.errors, *_find_unit_errors(plan.release)))
 

@@ -79,13 +79,3 @@ def find_errors(deployment: Deployment) -> Iterator[str]:
             yield f"the project's file or folder {name!r} cannot be stored: {error}"
     for service in deployment.services:
         yield from (f"service {service.name}: {text}" for text in _find_service_errors(service, deployment))
-
-
-def find_losses(deployment: Deployment, before: Deployment) -> Iterator[str]:
-    """Yield an error for each volume that would no longer get edits, or whose file would become a folder."""
-    had = {one.volume: one for service in before.services for one in service.project_files if one.volume and one.tree}
-    yield from (text for name, text in deployment.uncopied.items() if name in had)
-    for service in deployment.services:
-        for one in service.project_files:
-            if one.volume in had and had[one.volume].file and not one.tree and not one.file:
-                yield f"service {service.name}: the file {one.source} is missing, and would become a folder: create it"

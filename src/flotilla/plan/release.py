@@ -20,6 +20,7 @@ from ..common.unit.file import requirements, runs_once
 from ..common.unit.name import expand
 from ..common.unit.records import BUILT, FILES
 from ..messages.image_names import is_kept_name
+from ..messages.losses import Loss
 from ..messages.machine_requests import MachineReport
 from ..messages.protection import RestorePlan
 from ..messages.releases import (
@@ -40,7 +41,7 @@ from ..messages.volumes import Volume
 from ..spec import secret_uses
 from ..spec.container import ContainerConfig, list_changes, map_texts
 from ..spec.deployment import Deployment
-from ..spec.request import Policy
+from ..spec.request import Policy, ReleaseRequest
 from ..spec.service import Service
 from . import (
     backups,
@@ -111,7 +112,8 @@ class Known:
     :ivar renamed: for ``apply_secrets``, by user, the new name of each file that changes, by its name without version
     :ivar old_secrets: for a rollback, the names of the secrets that get earlier values
     :ivar old_variables: and those of the variables that do
-    :ivar staying: the services that are not among ``Deploy.only``, as the current release has them
+    :ivar staying: the services that a deployment leaves as the current release has them
+    :ivar before_failure: if the current release has failed and was not rolled back, the last one that was deployed
     """
 
     state: ClusterState
@@ -128,6 +130,7 @@ class Known:
     old_secrets: Sequence[str] = ()
     old_variables: Sequence[str] = ()
     staying: Sequence[Service] = ()
+    before_failure: Release | None = None
 
 
 @dataclass(frozen=True)
@@ -144,6 +147,7 @@ class ReleasePlan:
     :ivar takeover: what the client has to do before it asks for the release
     :ivar clone: what the application is a clone of from then on
     :ivar questions: what a person has to agree to before it is stored, a sentence each
+    :ivar losses: all that it takes away; it is not stored unless the request accepts each
     """
 
     release: Release = field(default_factory=Release)
@@ -163,6 +167,11 @@ class ReleasePlan:
     takeover: Takeover | None = None
     clone: Clone | None = None
     questions: tuple[str, ...] = ()
+    losses: tuple[Loss, ...] = ()
+
+    def list_unaccepted(self, policy: Policy) -> list[Loss]:
+        """Return the losses for which it is refused."""
+        return [loss for loss in self.losses if not policy.accepts(loss)]
 
     @property
     def refusals(self) -> list[str]:
@@ -414,7 +423,7 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
     unresolved, warnings = network.unresolved_backends(deployment, state)
     unreachable, unknown = network.unreachable_uses(deployment, state)
     warnings += [*unknown, *network.out_of_sight(resolved, state), *network.limits(resolved, state)]
-    planner = VolumePlanner(resolved, state, known.reports, policy.new_volumes)
+    planner = VolumePlanner(resolved, state, known.reports)
     unknown_data, volumes = planner.unknown(), planner.plan()
     without_standby, of_standby = standby.judge(resolved.services, state)
     without_backup, of_backup = backups.judge(resolved, current)
@@ -456,9 +465,11 @@ def _own_volumes(deployment: Deployment) -> set[str]:
     return {name for name in names_of_volumes if "/" not in name} - deployment.external
 
 
-def plan_removal(state: ClusterState, policy: Policy, volumes: Mapping[str, tuple[str, ...]]) -> ReleasePlan:
-    """Plan the end of an application. Its volumes stay, but for these on each machine."""
-    plan = plan_units(Release(timeout=policy.timeout, removes=True, remove_volumes=volumes), state, rollback=False)
+def plan_removal(request: ReleaseRequest, state: ClusterState) -> ReleasePlan:
+    """Plan the end of an application. Its volumes, history and certificates stay, unless the request names them."""
+    volumes = request.remove_volumes
+    base = Release(timeout=request.policy.timeout, removes=True, remove_volumes=volumes)
+    plan = plan_units(replace(base, remove_history=request.remove_history), state, rollback=False)
     # only a release with changes keeps the next one out, which might use the volumes
     return replace(plan, changes=(Change("volumes", REMOVE),)) if volumes and not plan.changes else plan
 
@@ -484,8 +495,7 @@ def plan_rollback(target: Release, state: ClusterState) -> ReleasePlan:
 def _data_errors(target: Deployment | None, state: ClusterState) -> list[str]:
     """Return why the services of an earlier release would not find their data."""
     if target and any(service.data or service.project_files for service in target.services):
-        planner = VolumePlanner(target, state, None, new_volumes=False)
-        return list(dict.fromkeys([*planner.plan().errors, *planner.replaced(planner.unknown())]))
+        return VolumePlanner(target, state, None).plan().errors
     return []
 
 

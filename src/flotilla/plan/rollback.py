@@ -29,6 +29,7 @@ def choose_target(state: ClusterState, number: int) -> ReleaseStatus:
     earlier = [
         one for one in history.releases if last and one.number < last.number and one.state in (DEPLOYED, MONITORING)
     ]
+    earlier = [status for status in earlier if not status.has_removed]
     if not earlier:
         raise PlanError(f"{history.name} has no earlier release that came up: deploy the version that you want")
     return earlier[-1]

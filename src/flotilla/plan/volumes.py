@@ -4,13 +4,13 @@
 
 """Compares the data that a deployment needs with the cluster's records and with what machines have. Pure.
 
-The leader places units by the records. This makes records of data that it does not know yet, and refuses what would
-start a service without the data that it has had.
+The leader places units by the records. This makes records of data that it does not know yet, and refuses what could
+not run where its data are. :mod:`.losses` lists what would start without them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
 from ..common.network import allowed_values
@@ -22,9 +22,6 @@ from ..messages.releases import ClusterState
 from ..messages.volumes import Home, Volume, VolumeIndex, advise_on_loss, is_folder, overlaps
 from ..spec.deployment import Deployment
 from ..spec.service import Service
-from . import data, project_files
-
-NEW_VOLUMES = "begin without those data (--new-volumes, service_new_volumes)"
 
 
 @dataclass
@@ -41,27 +38,14 @@ def _units(service: Service) -> list[str]:
     return [service.unit(str(number)) for number in range(1, count + 1)]
 
 
-def _repository(image: str) -> str:
-    name = image.partition("@")[0]
-    return name if "/" in name.rpartition(":")[2] or ":" not in name else name.rpartition(":")[0]
-
-
-def _may_be_renamed(old: Service, new: Service) -> bool:
-    """Return whether two services have the same image, or each one that is named after it, as a built one is."""
-    return _repository(old.image) == _repository(new.image) or all(_repository(s.image) == s.name for s in (old, new))
-
-
 class VolumePlanner:
     """Plans for a deployment whose services have their ``data``.
 
     :param reports: what machines have said of their volumes and folders; None before they were asked
-    :param new_volumes: whether a person has allowed services to begin without data
     """
 
-    def __init__(
-        self, deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport] | None, new_volumes: bool
-    ) -> None:
-        self._deployment, self._state, self._reports, self._new_volumes = deployment, state, reports, new_volumes
+    def __init__(self, deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport] | None) -> None:
+        self._deployment, self._state, self._reports = deployment, state, reports
         self._stored = {unit.name: unit for unit in state.own_units}
         self._plan = VolumePlan()
         self._external = deployment.external
@@ -98,12 +82,7 @@ class VolumePlanner:
             for unit in _units(service) if service.data else ():
                 self._place(service, unit)
         self._inherit_orphans()
-        if not self._new_volumes:
-            self._plan.errors += self.replaced(new if self._reports is not None else set())
-            before = Deployment.from_json(self._state.release.description) or Deployment("")
-            self._plan.errors += project_files.find_losses(self._deployment, before)
-        if self._reports is not None and not self._new_volumes:
-            self._plan.errors += [text for name, text in self._deployment.uncopied.items() if name in new]
+        if self._reports is not None and not self._state.earlier.description:
             self._warn_of_unused(new)
         errors, warnings = (map(self._state.with_names, some) for some in (self._plan.errors, self._plan.warnings))
         return VolumePlan(self._plan.records, list(dict.fromkeys(errors)), list(dict.fromkeys(warnings)))
@@ -112,7 +91,6 @@ class VolumePlanner:
         """Make records of data that machines have under a name."""
         pin = service.constraints.machine_id
         having = [one.machine for one in reports if name in one.get(ListResources).volumes]
-        silent = sorted([*self._state.missing, *(one.name for one in reports if one.unreachable)])
         if is_folder(name) and len(having) == len(reports) > 1 and not (pin or service.separate_data):
             if not service.may_leave_data:
                 self._plan.errors.append(
@@ -121,11 +99,6 @@ class VolumePlanner:
                 )
         elif having:
             self._add(self._record(name, machine) for machine in having)
-        elif silent and not (self._new_volumes or service.may_leave_data or self._is_present(pin)):
-            self._plan.errors.append(
-                f"service {service.name} may have data ({name}) on {', '.join(silent)}, which did not answer: deploy"
-                f" when all machines are there, or {NEW_VOLUMES}"
-            )
 
     def _is_present(self, pin: str) -> str:
         """Return the id of the machine that a service asks for, if it is there; else ""."""
@@ -190,7 +163,7 @@ class VolumePlanner:
                 self._add([replace(found[0], application=self._deployment.name)])
 
     def _warn_of_unused(self, new: Collection[str]) -> None:
-        """Name the data that an application has left by ``down``: no record says where they were mounted."""
+        """Name the data that an application has left, if no release is kept that says where they were mounted."""
         ours = (one for one in self._state.volumes if one.application == self._deployment.name and not one.copy_of)
         unused = sorted({one.name for one in ours if one.used and not self._is_needed(one.name)})
         if new and unused and not self._state.own_units:
@@ -198,51 +171,3 @@ class VolumePlanner:
                 f"{', '.join(sorted(new))} begins empty, and no service uses {', '.join(unused)}, which this"
                 " application has left: if a volume was renamed, stop it and run 'flotilla volume cp OLD: NEW:'"
             )
-
-    def _find_earlier_data(self, service: Service, before: Deployment) -> dict[str, str]:
-        """Return by folder the volumes with data that a service, or one of its image, has had, and none needs now."""
-        filled = {one.name for one in self._state.volumes if one.used}
-        same = before.service(service.name)
-        renamed = [
-            one for one in before.services if not self._deployment.service(one.name) and _may_be_renamed(one, service)
-        ]
-        return {
-            mount.target: name
-            for old in ([same] if same else renamed)
-            for mount in data.local_mounts(old)
-            if (name := expand(mount.source, old.unit("1"))) in filled and not self._is_needed(name)
-            if not (mount.read_only or old.may_leave_data)
-        }
-
-    def replaced(self, new: Collection[str]) -> Iterator[str]:
-        """Yield an error for each folder at which a service, or one of its image, would lose the data that it has.
-
-        That is for one of the ``new`` volumes, for one that the application has used and left, and for none where one
-        was anonymous or is now. A copy has no application until it is deployed.
-        """
-        left = {one.name for one in self._state.volumes if one.application == self._deployment.name and one.used}
-        before = Deployment.from_json(self._state.release.description) or Deployment("")
-        left -= {expand(name, one.unit("1")) for one in before.services for name in data.own_data(one)}
-        recorded = {one.name for one in self._state.volumes}
-        for service in self._deployment.services:
-            mounts = {one.target: one for one in service.config.mounts}
-            same = before.service(service.name)
-            # a dry run does not know the VOLUME of an image that has yet to be pulled or built
-            is_known = same and (service.pinned_image or same.image == service.image)
-            for folder, old_name in self._find_earlier_data(service, before).items():
-                mount, leaves = mounts.get(folder), f"at {folder}, and leave its data in {old_name}"
-                name = expand(mount.source, service.unit("1")) if mount else ""
-                # volumes of global services are not recorded
-                is_new = name in (*new, *service.unwritten_volumes) or (service.is_global and name not in recorded)
-                is_covered = mount or any(one.target == folder for one in service.project_files)
-                if not name and (is_covered or (is_known and old_name.endswith(f"_{data.word_of(folder)}"))):
-                    yield (
-                        f"service {service.name} would start with no volume {leaves}: mount that there by its name, or"
-                        f" {NEW_VOLUMES}"
-                    )
-                elif mount in data.local_mounts(service) and name != old_name and (is_new or name in left):
-                    yield (
-                        f"service {service.name} would start with {'an empty' if is_new else 'the older'} {name}"
-                        f" {leaves}: keep that name, or stop it and run 'flotilla volume cp {old_name}: {name}:',"
-                        f" or deploy its file and {NEW_VOLUMES}"
-                    )

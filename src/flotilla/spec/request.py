@@ -9,6 +9,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from ..common import codec
+from ..messages.losses import Loss, LossKind
+from ..messages.origin import Checkout
 from ..messages.releases import Clone, ImagePin
 from ..messages.takeover import Takeover
 from .deployment import Deployment
@@ -28,9 +30,10 @@ class Policy:
     :ivar timeout: seconds that may pass until the next replica is up, unless a service needs more
     :ivar monitor: seconds for which new replicas are watched, unless their service says otherwise
     :ivar rollback: whether a release that fails is rolled back
-    :ivar new_volumes: whether services may begin without data that they have had, or that absent machines may have
+    :ivar new_volumes: whether all losses of data are accepted
     :ivar adopt: whether to take the application over from docker compose on one of the machines
     :ivar ends_early: whether the watch of a release that replaces nothing ends once its replicas are seen to work
+    :ivar accept_losses: the names of the losses that the user has accepted, or their kinds
     """
 
     timeout: int = 300
@@ -39,6 +42,15 @@ class Policy:
     new_volumes: bool = False
     adopt: bool = False
     ends_early: bool = False
+    accept_losses: tuple[str, ...] = ()
+
+    def accepts(self, loss: Loss) -> bool:
+        """Return whether the user has agreed to a loss."""
+        return loss.is_among(self.accept_losses) or (self.new_volumes and loss.kind is LossKind.DATA)
+
+    def removes_orphan(self, service: str) -> bool:
+        """Return whether a service goes although only its profile is off; ``service`` is its name in the files."""
+        return self.accepts(Loss(LossKind.SERVICE, service, "", ""))
 
 
 @dataclass(frozen=True)
@@ -50,6 +62,8 @@ class Deploy:
     :ivar taken_over: the plan's takeover, once the client has stopped its containers and made its copies
     :ivar only: the services to deploy, beside which all others stay as they are; none for all
     :ivar clone: what the application is a clone of; one that is a clone stays so without this
+    :ivar inactive: the services of the description whose profile is off; they stay as they run, or do not come
+    :ivar checkout: where the description is from; None without a compose file
     """
 
     deployment: Deployment
@@ -58,6 +72,8 @@ class Deploy:
     taken_over: Takeover | None = None
     clone: Clone | None = None
     only: tuple[str, ...] = ()
+    inactive: tuple[str, ...] = ()
+    checkout: Checkout | None = None
 
 
 @dataclass(frozen=True)
@@ -81,6 +97,7 @@ class ReleaseRequest:
     :ivar scale: numbers of replicas, by the names of services
     :ivar apply_secrets: whether to give the current release's services the present values of their secrets
     :ivar remove_volumes: with ``remove``, the names of the volumes and copies that go too, by the ids of their machines
+    :ivar remove_history: with ``remove``, whether the releases and certificates go too
     """
 
     base: tuple[int, ...]
@@ -94,3 +111,4 @@ class ReleaseRequest:
     remove: bool = False
     apply_secrets: bool = False
     remove_volumes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    remove_history: bool = False

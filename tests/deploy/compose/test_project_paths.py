@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from support.compose_files import Files
-from support.planning import Planned, StillCluster, after, report
+from support.planning import Planned, StillCluster, after, list_rollback_losses, report
 
 from flotilla.compose import trees
 from flotilla.messages.releases import ClusterState
@@ -151,7 +151,8 @@ def test_a_rollback_does_not_leave_written_files_behind(files: Files) -> None:
     read_only, writable = (plan(files, {"web": [mount]}) for mount in ("./conf:/c:ro", "./conf:/c"))
     state = make_written_state(writable)
     assert plan_rollback(writable.plan.release, state).errors == ()
-    assert "leave its data in shop_conf" in "".join(plan_rollback(read_only.plan.release, state).errors)
+    assert list_rollback_losses(writable.plan.release, state) == []
+    assert "leave its data in shop_conf" in "".join(list_rollback_losses(read_only.plan.release, state))
 
 
 def test_scale_adds_replicas_that_share_written_files(files: Files) -> None:

@@ -112,11 +112,27 @@ def _add_release(parser: argparse.ArgumentParser, waits: bool = True) -> None:
     _add_format(parser)
 
 
+def _add_losses(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--accept-loss",
+        dest="accept_losses",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="go on although this is lost, such as protection:backup; repeatable",
+    )
+
+
 def _add_up(parser: argparse.ArgumentParser) -> None:
     _add_release(parser)
     parser.add_argument("--no-deps", action="store_true", help="leave the dependencies of named services as they are")
+    _add_losses(parser)
     parser.add_argument(
-        "--remove-orphans", action="store_true", help="accepted; services that the file lacks always go"
+        "--remove-orphans",
+        dest="accept_losses",
+        action="append_const",
+        const="service",
+        help="accept the loss of all services, also of those whose profile is off",
     )
     parser.add_argument(
         "--build", action="store_true", help="build images even if they are published, or their folders are unchanged"
@@ -130,7 +146,7 @@ def _add_up(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--no-rollback", action="store_true", help="leave a release that fails as it is")
     parser.add_argument(
-        "--new-volumes", action="store_true", help="begin with empty volumes where data may be elsewhere"
+        "--new-volumes", action="store_true", help="accept all losses of data: begin with empty volumes"
     )
     parser.add_argument(
         "--adopt", action="store_true", help="take it over, with its data, from docker compose on one of the machines"
@@ -306,13 +322,14 @@ def _add_services(parser: argparse.ArgumentParser) -> None:
 def _add_down(parser: argparse.ArgumentParser) -> None:
     _add_release(parser, waits=False)
     parser.add_argument(
-        "-v", "--volumes", action="store_true", help="also remove its volumes, after listing them and asking"
+        "-v", "--volumes", action="store_true", help="also remove history, certificates and, after asking, volumes"
     )
     parser.add_argument("-y", "--yes", action="store_true", help="do not ask")
 
 
 def _add_rollback(parser: argparse.ArgumentParser) -> None:
     _add_release(parser)
+    _add_losses(parser)
     parser.add_argument("number", nargs="?", type=count, metavar="N", help="default: the one before")
     parser.add_argument("-y", "--yes", action="store_true", help="do not ask about migrations and secrets")
 
@@ -416,7 +433,7 @@ _VERBS = (
         _add_services,
         _add_up,
     ),
-    _Verb("down -v", "releases", "remove the application and its history; volumes stay", _add_down),
+    _Verb("down -v", "releases", "remove the application; volumes, history and certificates stay", _add_down),
     _Verb("rollback 7", "releases", "return to an earlier release, or cancel the one being deployed", _add_rollback),
     _Verb("scale web=5", "releases", "change numbers of replicas, until the next up", _add_scale),
     _Verb("ps web", "show", "list the replicas, with their machines and states", _add_services, _add_format),

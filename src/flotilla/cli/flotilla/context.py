@@ -97,7 +97,7 @@ class Context:
         from ...deploy.sources import Sources
 
         chosen = {"COMPOSE_PROFILES": ",".join(self._profiles)} if self._profiles else {}
-        return Sources(self._name, self.files or ["."], variables=chosen, env_files=self._env_files)
+        return Sources(self._name, self.files or ["."], variables=chosen, env_files=self._env_files, is_command=True)
 
     def _list_secrets(self) -> list[str]:
         from ...deploy.application import list_secret_names
@@ -178,6 +178,11 @@ def confirm(context: Context, question: str) -> None:
         return
     if not sys.stdin.isatty():
         raise CtlError("Nothing was changed: there is no terminal to ask at. Give --yes to go on.")
+    ask(question)
+
+
+def ask(question: str) -> None:
+    """Ask at the terminal. Raises CtlError unless the answer is yes."""
     sys.stderr.write(f"{question} [y/N] ")
     sys.stderr.flush()
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):

@@ -13,9 +13,11 @@ from collections.abc import Callable, Sequence
 from ...client.session import err, tell
 from ...deploy.apply import Options
 from ...deploy.follow import Observer
+from ...messages.losses import Loss
 from ...messages.releases import DEPLOYING, MONITORING, REMOVE, ROLLING_BACK, Change, ReleaseStatus, ServiceProgress
 from ...messages.service_names import short_name
 from ...plan.release import ReleasePlan
+from .context import ask as ask_at_terminal
 
 QUIET_SECONDS = 10.0  # after which a log is told what a service waits for
 
@@ -24,10 +26,17 @@ class Messages(Observer):
     """Writes notes and warnings to standard error, and nothing to standard output, which is for JSON.
 
     :param ask: raises CtlError unless the user agrees to a question
+    :param dry_run: whether nothing is asked, so that a loss is refused as it would be in a script
     """
 
-    def __init__(self, ask: Callable[[str], None] | None = None) -> None:
-        self._ask = ask
+    def __init__(self, ask: Callable[[str], None] | None = None, dry_run: bool = False) -> None:
+        self._ask, self._dry_run = ask, dry_run
+
+    def accept(self, losses: Sequence[Loss]) -> None:
+        if self._dry_run or not sys.stdin.isatty():  # --yes is no answer: it names nothing
+            return super().accept(losses)
+        err("\n- ".join(["This would be lost:", *(f"{loss.text}: {loss.remedy}" for loss in losses)]))
+        return ask_at_terminal(f"Accept the loss of {', '.join(loss.name for loss in losses)}?")
 
     def confirm(self, questions: Sequence[str]) -> None:
         if self._ask is None:
@@ -49,7 +58,7 @@ class Progress(Messages):
     wants_progress = True
 
     def __init__(self, application: str, options: Options, ask: Callable[[str], None] | None = None) -> None:
-        super().__init__(ask)
+        super().__init__(ask, options.dry_run)
         self._application, self._options = application, options
         self._is_live = sys.stdout.isatty()
         self._plan = ReleasePlan()
@@ -70,6 +79,8 @@ class Progress(Messages):
             err(f"{len(plan.warnings)} warning{'s' * (len(plan.warnings) > 1)}: see them with --dry-run")
         for change in (*plan.changes, *(plan.mounts if plan.changes else ())):
             tell(f"{change.action:<6}  {self._name(change.service)}  {change.detail}".rstrip())
+        for loss in plan.losses:
+            tell(f"lose    {loss.name}")
 
     def _line(self, change: Change, progress: ServiceProgress) -> str:
         if change.service not in self._done and progress.done:

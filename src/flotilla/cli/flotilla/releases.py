@@ -20,8 +20,8 @@ from ...deploy.images import found_on, is_pinned
 from ...messages.errors import CtlError, UsageError
 from ...messages.machine_calls import InspectImages, PullImages
 from ...messages.machine_requests import MachineRequest
-from ...messages.releases import MONITORING, ROLLED_BACK, Clone
-from ...messages.service_names import short_name
+from ...messages.releases import MONITORING, ROLLED_BACK, Clone, ClusterState
+from ...messages.service_names import require_application, short_name
 from ...plan.reachability import list_advice
 from ...spec.protection import parse_duration
 from ...spec.request import Policy
@@ -33,14 +33,15 @@ from .progress import Messages, Progress
 def read_options(context: Context) -> Options:
     """Return what all commands that make a release are asked. ``--wait`` wins over ``-d``, as with docker compose."""
     dry_run, wait, detach = (getattr(context.arguments, flag, False) for flag in ("dry_run", "wait", "detach"))
-    return Options(Policy(ends_early=not (wait or detach)), dry_run, wait=wait or not detach)
+    accepted = tuple(getattr(context.arguments, "accept_losses", ()))
+    return Options(Policy(ends_early=not (wait or detach), accept_losses=accepted), dry_run, wait=wait or not detach)
 
 
 def _release(context: Context, run: Callable[[Observer], Outcome]) -> Outcome:
     """Run a command that may make a release, with the output that the flags ask for."""
     name, options, ask = context.name, read_options(context), partial(confirm, context)
     try:
-        outcome = run(Messages(ask) if context.as_json else Progress(name, options, ask))
+        outcome = run(Messages(ask, options.dry_run) if context.as_json else Progress(name, options, ask))
     except KeyboardInterrupt:
         err(f"\nIf a release was submitted, the cluster finishes it or rolls it back: see 'flotilla -p {name} history'")
         raise
@@ -53,6 +54,7 @@ def _release(context: Context, run: Callable[[Observer], Outcome]) -> Outcome:
             "state": outcome.status and outcome.status.state,
             "verdict": outcome.describe_verdict(),
             "changes": [asdict(change) for change in outcome.plan.changes],
+            "losses": [loss.name for loss in outcome.plan.losses],
             "addresses": [asdict(one) for one in addresses],
             "warnings": outcome.plan.warnings,
         }
@@ -135,21 +137,26 @@ def up_command(context: Context) -> int:
     return 0
 
 
-def _confirm(context: Context, volumes: dict[str, list[str]]) -> None:
-    """List the volumes that would be lost, and ask. Raises CtlError unless the answer is yes."""
+def _confirm(context: Context, state: ClusterState, volumes: dict[str, list[str]]) -> None:
+    """List what would be lost, and ask. Raises CtlError unless the answer is yes."""
+    hosts = sorted({route.host for route in state.earlier.network.routes if route.tls and route.host})
+    certificates = f", and so are the certificates of {', '.join(hosts)}" if hosts else ""
+    err(f"The history of {context.name} is removed{certificates}.")
     err("These volumes and copies are removed with all their data; backups stay:")
     for machine, names in volumes.items():
-        err(f"  {context.state.machine_name(machine)}: {', '.join(names)}")
+        err(f"  {state.machine_name(machine)}: {', '.join(names)}")
     if not context.arguments.dry_run:
         confirm(context, f"Remove {context.name} and these volumes?")
 
 
 def down_command(context: Context) -> int:
-    state = context.state if context.arguments.volumes else context.cluster.state(context.name)
+    state = context.cluster.state(context.name)
+    if context.arguments.volumes and not state.removed:
+        require_application(state)
     takes_volumes = context.arguments.volumes or state.application.clone
-    volumes = operations.volumes_of(context.cluster, state) if takes_volumes else {}
+    volumes = operations.volumes_of(context.cluster, state) if takes_volumes else None
     if volumes:
-        _confirm(context, volumes)
+        _confirm(context, state, volumes)
     _release(
         context, lambda observer: operations.remove(context.cluster, state, read_options(context), observer, volumes)
     )
@@ -157,7 +164,7 @@ def down_command(context: Context) -> int:
         kept = "; its volumes stay" if state.release.volumes and not takes_volumes else ""
         out(
             f"{context.name} is removed{kept}."
-            if state.application.releases
+            if state.application.releases or (takes_volumes and state.removed)
             else f"The cluster has no application {context.name}."
         )
     return 0

@@ -17,14 +17,14 @@ from ...common import codec
 from ...common.unit.api import error_message
 from ...messages.errors import CtlError
 from ...messages.overview import FAILED, NO_ALARMS, ApplicationView, Figures, Overview, Problem, ReplicaView, Usage
-from ...messages.service_names import explain_unknown, short_name
+from ...messages.service_names import explain_unknown, require_application, short_name
 from ..fleetctl.table import render, to_json
 from .context import Context
 
 T = TypeVar("T")
 
 _SECONDS = 30.0
-_NOT_IN_HISTORY = ("token", "progress", "seen", "unobserved", "answered", "addresses")
+_NOT_IN_HISTORY = ("token", "progress", "seen", "unobserved", "answered", "addresses", "has_removed")
 
 
 def print_records(context: Context, records: Sequence[Mapping[str, object]], rows: Sequence[Sequence[object]]) -> None:
@@ -217,7 +217,8 @@ def ls_command(context: Context) -> int:
 
 
 def history_command(context: Context) -> int:
-    history = context.state.application
+    state = context.cluster.state(context.name)
+    history = state.removed or require_application(state).application
     records = [
         {
             **{key: value for key, value in asdict(one).items() if key not in _NOT_IN_HISTORY},

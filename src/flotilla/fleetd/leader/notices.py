@@ -351,7 +351,10 @@ def list_new_failures(
     """
     new, after = [], {name: token for name, token in told.items() if name in records.applications}
     for name, application in records.applications.items():
-        known = next((one.number for one in application.releases if one.token == told.get(name)), 0)
+        # what has failed before a "down" was told then
+        known = max(
+            (one.number for one in application.releases if one.token == told.get(name) or one.has_removed), default=0
+        )
         for one in () if is_on_trial(records, name) else application.releases:
             if one.needs_attention and one.number > known and one.created > now - FAILURES_TOLD:
                 new.append(_describe_failure(name, one, one == application.latest))

@@ -152,8 +152,9 @@ class Admission:
         plan = await self._plan(prepared := await self._prepare(request, view, permit), view, copy, permit)
         if (clearance := _judge_plan(view, activity, plan)).obstacle:
             raise ConflictError(clearance.obstacle)
-        if plan.refusals or plan.questions:
-            raise PlanError(*plan.refusals, *plan.questions)
+        unaccepted = [loss.explain_refusal() for loss in plan.list_unaccepted(request.policy)]
+        if plan.refusals or unaccepted or plan.questions:
+            raise PlanError(*plan.refusals, *unaccepted, *plan.questions)
         if plan.takeover:
             raise PlanError(f"docker compose still has its containers on {plan.takeover.host}: deploy again")
         if request.deploy and request.deploy.clone:
@@ -191,9 +192,9 @@ class Admission:
 
     async def _prepare_deploy(self, request: ReleaseRequest, deploy: Deploy, known: Known, permit: Permit) -> Prepared:
         deployment, name = deploy.deployment, known.state.application.name
-        if deploy.only:
+        if deploy.only or deploy.inactive:
             old = Deployment.from_json(known.state.release.description) or Deployment(name)
-            deployment, staying = await asyncio.to_thread(partial.keep_others, deployment, old, deploy.only)
+            deployment, staying = await asyncio.to_thread(partial.keep_others, deploy, old, request.policy)
             known = replace(known, staying=staying)
         deployment = await asyncio.to_thread(permit.admit, deployment, request, [one.name for one in known.staying])
         if permit.held is not None:
@@ -291,6 +292,9 @@ class Admission:
             new_files=tuple(name for name, _versioned, is_new in stored if is_new),
             pending={one.name: [*(await read(one, ACTIVE)).values()] for one in others},
         )
+        if own.current and own.current.state == FAILED:
+            good = [status.number for status in own.releases if status.state == DEPLOYED]
+            known = replace(known, before_failure=await self._store.release(own.name, good[-1]) if good else None)
         return await self._read_earlier(known, wanted.number) if (wanted := prepared.request.roll_back) else known
 
     async def _read_earlier(self, known: Known, number: int) -> Known:

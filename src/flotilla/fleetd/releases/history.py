@@ -5,10 +5,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from ...messages.releases import DEPLOYED, DEPLOYING, FAILED, KEPT, MONITORING, Application, Release, ReleaseStatus
-from ...messages.verdict import Verdict
+from ...messages.verdict import Finding, Verdict
+
+#: Of how many removed applications history and certificates are kept, and for how long: as long as a certificate lasts.
+REMOVED_KEPT, REMOVED_SECONDS = 20, 90 * 86400
 
 
 def with_status(application: Application, status: ReleaseStatus) -> Application:
@@ -37,8 +41,8 @@ def with_status(application: Application, status: ReleaseStatus) -> Application:
 def with_new_release(application: Application, status: ReleaseStatus) -> Application:
     """Return the history with one more release, which gets the next number, and without the oldest beyond ``KEPT``.
 
-    The current release stays in any case. Of releases that change nothing and follow one another only the last is kept:
-    a job that deploys every minute must not push out the releases that one could roll back to.
+    The one that ran last stays in any case, with a ``down`` after it. Of releases that change nothing and follow one
+    another only the last is kept: a job that deploys every minute must not push out those that one could roll back to.
     """
     latest, current = application.latest, application.current
     if current and application.needs_new_verdict and not status.changes:
@@ -51,10 +55,30 @@ def with_new_release(application: Application, status: ReleaseStatus) -> Applica
         earlier.pop()
     elif latest and latest.state == DEPLOYING:
         earlier[-1] = replace(earlier[-1], state=FAILED, message="a newer release was submitted")
+    last = application.last_run.number if application.last_run else 0
+    removals = [release.number for release in earlier if release.has_removed and release.number > last]
     while len(earlier) >= KEPT:
-        earlier.remove(next(release for release in earlier if not current or release.number != current.number))
+        earlier.remove(next(release for release in earlier if release.number not in (last, *removals[-1:])))
     number = latest.number + 1 if latest else 1
     return replace(application, releases=(*earlier, replace(status, number=number, state=DEPLOYING)))
+
+
+def with_removal(application: Application, status: ReleaseStatus, now: int) -> Application:
+    """Return the history that a removal leaves once its units are gone."""
+    cut_short = Verdict(evidence=f"Release {status.number} has removed it during its watch")
+    status = replace(status, state=DEPLOYED, has_removed=True, ended=now, progress=(), verdict=cut_short)
+    gone = Verdict(Finding.PROVED, "Its replicas have stopped", now)
+    return replace(with_status(with_status(application, status), replace(status, verdict=gone)), revision=0)
+
+
+def list_expired(removed: Iterable[Application], now: float) -> list[Application]:
+    """Return those histories of removed applications that are no longer kept."""
+    newest = sorted(removed, key=lambda history: history.revision, reverse=True)
+    return [
+        history
+        for index, history in enumerate(newest)
+        if index >= REMOVED_KEPT or history.releases[-1].ended + REMOVED_SECONDS < now
+    ]
 
 
 def with_inherited_watch(release: Release, application: Application, current: Release) -> Release:

@@ -53,7 +53,7 @@ from ...plan.steps import name_served
 from ...runtime.link import Link, MachineCall
 from ...runtime.tasks import cancel_and_wait
 from ...spec.deployment import Deployment
-from ...store.files import FileError, name_secrets_file
+from ...store.files import FileError
 from ...store.model import LAUNCHED, JobState, RecordError, Target, Unit, encode_record, encode_target, encode_unit
 from ..cluster.remote_exec import Answer, Request, ask_machine
 from ..data.migrations import has_stopped_service, list_failed_migrations, list_pending
@@ -61,7 +61,7 @@ from ..data.users import RefusedError
 from ..data.volume_store import VolumeStore
 from ..data.work import Worker, WorkError, read_current
 from ..leader.loop import LeaderLoop
-from . import clones, history, takeover, transition
+from . import clones, history, removal, takeover, transition
 from .judgement import Evidence, judge
 from .migration_copy import keep_copy
 from .observe import (
@@ -108,6 +108,7 @@ class Rollouts:
     async def run(self) -> None:
         """Work until it is cancelled, which the leader does when it stops leading."""
         running: dict[str, tuple[Phase, asyncio.Task[None]]] = {}
+        expiry = asyncio.create_task(removal.expire_histories(self._leader, self._store))
         try:
             while True:
                 revision = self._leader.revision
@@ -115,7 +116,7 @@ class Rollouts:
                 await self._leader.changed_since(revision)
                 await asyncio.sleep(GATHER)
         finally:
-            await cancel_and_wait(*(task for _phase, task in running.values()))
+            await cancel_and_wait(expiry, *(task for _phase, task in running.values()))
 
     async def _reconcile(self, running: dict[str, tuple[Phase, asyncio.Task[None]]]) -> None:
         applications = self._leader.records.applications
@@ -303,26 +304,19 @@ class Phase:
 
     async def _remove(self, release: Release) -> None:
         """End an application whose units are gone."""
-        keys = self._store.keys
         if self._application.clone:
             await clones.remove_data(self._worker, self._name)
         if errors := await self._remove_volumes(release):
             text = f"Its services are gone, but volumes are left: {'; '.join(errors[:3])}; then run 'down -v' again"
             await self._end(FAILED, message=text)
             return
-        # The history goes last: a client takes that for the end, and a next leader would find the files by it.
         self.is_ending = True
-        empty = e.op_put(keys.release(self._name, self._status.number), '{"removes":true}')
-        earlier = [one.number for one in self._application.releases if one.number != self._status.number]
-        await self._guarded([empty, *(e.op_delete(keys.release(self._name, number)) for number in earlier)])
-        await self._store.prune(self._name, certificates=True)
-        last = [e.op_delete(keys.release(self._name, self._status.number))]
-        last += (
-            [e.op_delete(keys.file(name_secrets_file(self._name)))] if self._application.clone else []
-        )  # as its data
+        keeps_history = not (release.remove_history or self._application.clone)
+        last = await removal.clear(self._store, self._application, self._status, keeps_history, self._guarded)
         while not await self._store.write(replace(self._application, releases=()), last, [self._leader.guard]):
             await self._reread()
         log.info("application %s is removed", self._name)
+        await self._store.forget_expired(self._leader.guard)
 
     def _prepare_text(self, text: str, release: Release) -> str:
         """Return a text as the history may keep it: with the names that people know, and without secrets."""

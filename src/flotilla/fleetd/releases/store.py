@@ -115,7 +115,27 @@ class ReleaseStore:
             hosts={key: records.host_name(key) for key in records.places.get("", {}) if records.is_gone(key)},
             etcd_members=len(records.etcd_members),
         )
-        return ClusterView(state, records, revision)
+        return ClusterView(state if state.application.current else await self._add_past(state), records, revision)
+
+    async def _add_past(self, state: ClusterState) -> ClusterState:
+        """Return the state of an application of which nothing runs, with what ``down`` has left of it."""
+        name, removed = state.application.name, None
+        if not state.application.releases and (kv := await self.etcd.get(self.keys.all("removed") + name)):
+            removed = replace(decode_record(Application, kv.key, kv.value), revision=kv.mod)
+        last = (removed or state.application).last_run
+        return replace(state, removed=removed, last_release=await self.release(name, last.number) if last else None)
+
+    async def forget_expired(self, guard: e.Json) -> None:
+        """Remove the histories of removed applications that are no longer kept, with their releases and files."""
+        kvs = (await self.etcd.prefix(self.keys.all("removed"))).kvs
+        removed = (replace(decode_record(Application, kv.key, kv.value), revision=kv.mod) for kv in kvs)
+        for expired in history.list_expired(removed, time.time()):
+            key, releases = self.keys.all("removed") + expired.name, self.keys.release(expired.name)
+            guards = [guard, e.if_mod(key, expired.revision)]  # a new release removes that key
+            # The history goes last: a next leader would find the files by it.
+            if (await self.etcd.txn(guards, [e.op_delete(releases, e.prefix_end(releases))])).succeeded:
+                await self.prune(expired.name, certificates=True)
+                await self.etcd.txn(guards, [e.op_delete(key)])
 
     async def read_releases(self, application: Application, states: Collection[str]) -> dict[int, Release]:
         """Return by number those stored releases of a history that are in one of these states."""
@@ -181,7 +201,9 @@ class ReleaseStore:
         own the same things, or this history or one of these records has changed, or one of the ``conditions``
         is false. Raises :class:`ConflictError`.
         """
-        application, records = view.state.application, view.records
+        application, records, removed = view.state.application, view.records, view.state.removed
+        if removed and not clone:  # a clone must not be rolled back to what was none
+            application = replace(removed, revision=application.revision)
         await self._check_files(release, is_rollback=bool(status.rollback_to))
         await record_volumes(self.etcd, self.keys, volumes[_VOLUMES_AT_ONCE:])
         release = history.with_inherited_watch(release, application, view.state.release)
@@ -192,16 +214,19 @@ class ReleaseStore:
         described = Deployment.from_json(release.description)
         external = tuple(sorted(described.external)) if described else new.external
         new = replace(new, clone=clone or new.clone, since=since, external=external)
-        writes = self._release_writes(application, new, release)
+        writes = self._release_writes(removed or application, new, release)
         # A rollback removes its release, which no guard sees; it has written the network before.
         guards = [e.if_unchanged_since(self.keys.all(kind), view.revision) for kind in ("release", "network")]
         guards += conditions
+        if removed:
+            writes.append(e.op_delete(self.keys.all("removed") + application.name))
+            guards.append(e.if_mod(self.keys.all("removed") + application.name, removed.revision))
         for volume in volumes[:_VOLUMES_AT_ONCE]:
             key = self.keys.volume(*volume.key)
             writes.append(e.op_put(key, encode_record(merge_record(records.volumes.get(volume.key), volume))))
             guards.append(e.if_mod(key, records.mod(key)))
         if stored := await self.write(new, writes, guards):
-            await self.prune(application.name)
+            await self.prune(application.name, certificates=bool(removed and clone))
         return stored
 
     def _release_writes(self, old: Application, new: Application, release: Release) -> list[e.Json]:

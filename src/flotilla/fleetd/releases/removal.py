@@ -1,0 +1,59 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the end of an application leaves in etcd, and for how long."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Awaitable, Callable, Sequence
+
+from ... import etcd as e
+from ...messages.releases import Application, Release, ReleaseStatus
+from ...store.files import name_secrets_file
+from ...store.model import RecordError, encode_record
+from ..leader.loop import LeaderLoop
+from . import history
+from .store import ReleaseStore
+
+log = logging.getLogger(__name__)
+
+EXPIRY_SECONDS = 3600.0  # between two looks for histories that are too old
+
+
+async def clear(
+    store: ReleaseStore,
+    application: Application,
+    status: ReleaseStatus,
+    keeps_history: bool,
+    write: Callable[[Sequence[e.Json]], Awaitable[int]],
+) -> list[e.Json]:
+    """Remove what goes with an application whose units are gone, and return the operations that end it.
+
+    Those belong into the transaction that removes its record: a client takes that for the end, and a next leader would
+    find the files by it.
+    """
+    keys, name = store.keys, application.name
+    own = keys.release(name, status.number)
+    empty = e.op_put(own, encode_record(Release(removes=True, remove_history=not keeps_history)))
+    if keeps_history:
+        await store.prune(name)
+        left = history.with_removal(application, status, int(time.time()))
+        return [empty, e.op_put(keys.all("removed") + name, encode_record(left))]
+    earlier = (keys.release(name, other.number) for other in application.releases if other.number != status.number)
+    await write([empty, *map(e.op_delete, earlier)])
+    await store.prune(name, certificates=True)
+    secrets = [keys.file(name_secrets_file(name))] if application.clone else []  # as its data
+    return [*map(e.op_delete, (own, *secrets))]
+
+
+async def expire_histories(leader: LeaderLoop, store: ReleaseStore) -> None:
+    """Forget removed applications when their time is over, until this is cancelled."""
+    while True:
+        await asyncio.sleep(EXPIRY_SECONDS)
+        try:
+            await store.forget_expired(leader.guard)
+        except (e.EtcdError, RecordError) as error:
+            log.warning("the histories of removed applications stay for now: %s", error)

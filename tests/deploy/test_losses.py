@@ -1,0 +1,144 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a deployment would take away, and the edits of every day that take nothing."""
+
+import re
+from pathlib import Path
+
+import pytest
+from support.planning import Planned, StillCluster, plan_sources, report
+
+from flotilla.deploy.checkout import normalize_url
+from flotilla.deploy.sources import Sources
+from flotilla.messages.origin import Checkout, Origin
+from flotilla.messages.volumes import Volume
+from flotilla.spec.request import Policy
+
+WEB = {"name": "web", "image": "web", "announce": [80]}
+DB = {"name": "db", "image": "db", "volumes": ["rows:/data"]}
+AGENT = {"name": "agent", "image": "agent", "global": True, "volumes": ["old:/data"]}
+BACKUP = {"target": "/backups", "password": "secret"}
+SITE = {"service": "web", "host": "shop.example"}
+ALLOW, USERS = {"allow": ["192.0.2.0/24"]}, {"basic_auth": {"ada": "$6$salt$" + "a" * 86}}
+ADMIN = {**SITE, "path": "/admin", **ALLOW}
+
+
+def describe(*services, listen=(), backup=None) -> Sources:
+    proxies = [{"name": "front", "listen": list(listen), "acme": {"email": "a@shop.example"}}] if listen else []
+    return Sources("shop", services=services, proxies=proxies, settings={"backup": backup})
+
+
+def deploy(sources: Sources, before: Planned | None = None, accepted=(), reported=("old",)) -> Planned:
+    cluster = StillCluster(reports=[report("one", volumes=reported), report("two")])
+    if before:
+        assert before.errors == []
+        cluster.units = [{**unit, "machine": "one"} for unit in before.units]
+        cluster.current, cluster.networks = before.plan.release, {before.name: before.network}
+        cluster.volumes = [Volume(name, "one", before.name, used=True) for name in ("rows", "deploy_data")]
+    return plan_sources(sources, cluster, policy=Policy(accept_losses=tuple(accepted)), dry_run=True)
+
+
+def list_refused(sources: Sources, before: Planned, **more) -> list[str]:
+    """Return the losses that a deployment is refused for, having seen that their names are all that it needs."""
+    errors = deploy(sources, before, **more).errors
+    names = [name for error in errors for name in re.findall(r"accept the loss (\S+)", error)]
+    assert len(names) == len(errors), errors
+    if names:
+        accepted = deploy(sources, before, names, **more)
+        assert (accepted.errors, [loss.name for loss in accepted.plan.losses]) == ([], names)
+    return names
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "lost"),
+    [
+        ([{**SITE, **ALLOW}], [SITE], ["guard:shop.example"]),
+        ([{**SITE, **ALLOW, **USERS}], [{**SITE, **ALLOW}], ["guard:shop.example"]),
+        ([SITE, ADMIN], [SITE], ["guard:shop.example/admin"]),
+        ([{**SITE, **USERS, **ALLOW}], [{**SITE, "tls": True}], ["guard:shop.example"]),
+        ([{**SITE, **ALLOW}], [{**SITE, "host": "new.example"}], ["guard:shop.example"]),
+        ([{"service": "web", "address": "127.0.0.1"}], [{"service": "web"}], ["guard:80"]),
+        ([{**SITE, "tls": True}], [SITE], ["certificate:shop.example"]),
+        ([SITE, ADMIN], [SITE, ADMIN], []),
+        ([{"service": "web", "address": "127.0.0.1", "port": 8000}], [{**SITE, "tls": True}], []),
+        ([SITE, ADMIN], [{**SITE, "tls": True}, {**ADMIN, "tls": True}], []),
+        ([{**SITE, **ALLOW}], [{**SITE, "allow": ["192.0.2.0/24", "198.51.100.7"]}], []),
+        ([{**SITE, **ALLOW}], [{**SITE, "allow": ["0.0.0.0/0", "::/0"]}], []),
+        ([{**SITE, **ALLOW, "tls": True}], [], []),
+        ([SITE, {**ADMIN, "service": "other"}], [SITE], []),
+    ],
+)
+def test_a_route_that_stays_keeps_its_guards_and_its_certificate(before, after, lost) -> None:
+    services = (WEB, {**WEB, "name": "other"})
+    assert list_refused(describe(*services, listen=after), deploy(describe(*services, listen=before))) == lost
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "lost"),
+    [
+        (describe(DB, backup=BACKUP), describe(DB), ["protection:backup"]),
+        (describe(DB, backup=BACKUP), describe(DB, backup={**BACKUP, "keep": "2d"}), ["protection:backup.keep"]),
+        (describe(DB, backup=BACKUP), describe(DB, backup={**BACKUP, "keep": "forever"}), []),
+        (describe({**DB, "dump": "postgres"}, backup=BACKUP), describe(DB, backup=BACKUP), ["protection:db.dump"]),
+        (describe({**DB, "standby": "1m"}), describe(DB), ["protection:standby"]),
+        (describe(DB, WEB), describe(WEB), ["service:db"]),
+        (describe(DB, WEB), describe(DB), []),
+        (describe(DB), describe({**DB, "name": "renamed"}), []),
+        (describe(DB), describe({**DB, "image": "other", "command": ["x"], "environment": {"A": "b"}}, WEB), []),
+        (describe(DB), describe({**DB, "volumes": []}), ["data:rows"]),
+        (describe(DB), describe({**DB, "volumes": ["rows:/date"]}), ["data:rows"]),
+        (describe(DB), describe({**DB, "volumes": []}, {**WEB, "volumes": ["rows:/rows:ro"]}), ["data:rows"]),
+        (describe(AGENT), describe({**AGENT, "volumes": ["new:/data"]}), ["data:old"]),
+        (describe(AGENT), describe({**AGENT, "image": "agent:2"}), []),
+    ],
+)
+def test_data_keep_their_folder_and_their_protections(before, after, lost) -> None:
+    assert list_refused(after, deploy(before)) == lost
+
+
+def test_a_global_volume_may_be_renamed_if_machines_have_the_new_one_or_lack_the_old() -> None:
+    first, renamed = deploy(describe(AGENT)), describe({**AGENT, "volumes": ["new:/data"]})
+    assert list_refused(renamed, first, reported=("old", "new")) == list_refused(renamed, first, reported=()) == []
+
+
+def test_only_the_name_or_the_kind_of_a_loss_accepts_it() -> None:
+    first = deploy(describe(DB, backup=BACKUP))
+    assert deploy(describe(DB), first, ["protection:standby", "data"]).errors
+    assert not deploy(describe(DB), first, ["protection"]).errors
+
+
+def write(folder: Path, **files: str) -> Sources:
+    folder.mkdir(parents=True, exist_ok=True)
+    for name, text in files.items():
+        (folder / f"{name}.yaml").write_text(text)
+    return Sources("", [f"{name}.yaml" for name in files], str(folder), is_command=True)
+
+
+BASE, MORE = "services: {web: {image: web}}", "services: {worker: {image: web}, web: {ports: ['8080:80']}}"
+
+
+def test_a_file_for_production_may_take_the_place_of_the_usual_override() -> None:
+    usual, production = (Origin(("compose.yaml", name)) for name in ("compose.override.yaml", "production.yaml"))
+    assert Checkout(production, unread_files=("compose.override.yaml",)).list_lacking(usual) == []
+    assert Checkout(usual, unread_files=("production.yaml",)).list_lacking(production) == ["production.yaml"]
+
+
+def test_the_command_misses_what_only_a_playbook_has() -> None:
+    earlier, origin = Origin(("compose.yaml",), has_lists=True), Origin(("compose.yaml",))
+    assert Checkout(origin, is_command=True).list_lacking(earlier) == ["the lists of a playbook"]
+    assert Checkout(origin).list_lacking(earlier) == []
+
+
+@pytest.mark.parametrize(
+    "url",
+    [
+        "https://git.example/team/wiki",
+        "https://ci:p@ss@Git.Example:8443/Team/wiki.git/",
+        "ssh://git@git.example:2222/team/wiki.git",
+        "git@git.example:team/wiki.git",
+        "git.example:/team/wiki",
+    ],
+)
+def test_all_spellings_of_a_url_are_one(url: str) -> None:
+    assert normalize_url(url) == "git.example/team/wiki"
