@@ -35,3 +35,15 @@ def test_requests_with_too_many_values_are_refused(shop: Shop) -> None:
     assert refusal("POST", "plan", {"services": [0] * (REQUEST_LIST_MAX + 1)}).startswith('413 "services" has more')
     names = [f"A{number}" for number in range(NAMES_MAX + 1)]
     assert "give at most 1000 at a time" in refusal("PATCH", "secrets", {"generate": names})
+
+
+def test_twenty_thousand_replicas_are_refused_however_they_are_spread(shop: Shop) -> None:
+    names = [f"s{number}" for number in range(20)]
+
+    def services(replicas: int) -> str:
+        return ", ".join(f"{name}: {{image: x, scale: {replicas}}}" for name in names)
+
+    shop.write(1, services(1000))
+    assert "2000 to all together" in shop.refused("up")
+    shop.up(1, services(0))
+    assert "20000 replicas are too many: give 0 to 1000" in shop.refused("scale", "web=20000")

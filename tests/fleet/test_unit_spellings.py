@@ -6,7 +6,7 @@
 import contextlib
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from flotilla.common.unit.file import UnitFileError
@@ -54,7 +54,7 @@ PIECES = [
     "MemoryReservation=",
     "Conflicts=",
     "MachineOf=",
-    "9",
+    "9" * 400,
     "[",
     "*",
     "\\",
@@ -64,6 +64,7 @@ PIECES = [
 
 
 @given(st.lists(st.sampled_from(PIECES)).map(lambda pieces: "[X-Fleet]\n" + "".join(pieces)))
+@example("[X-Fleet]\nMemoryReservation=" + "9" * 400)
 def test_any_requirements_are_read_or_refused(text: str) -> None:
     with contextlib.suppress(UnitFileError):
         assert parse_written("web.service", text) == parse_written("web.service", text.encode())

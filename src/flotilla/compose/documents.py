@@ -96,7 +96,7 @@ def parse_documents(path: str, content: bytes | str) -> list[Any]:
     """Return the documents of a file's content; later ones override earlier ones. Raises ComposeError."""
     try:
         loader, documents = _Loader(path, content), []
-        while loader.check_data():
+        while loader.check_data():  # type: ignore[no-untyped-call]
             documents.append(loader.get_data())
         return documents
     except yaml.MarkedYAMLError as error:

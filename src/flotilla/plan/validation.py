@@ -44,7 +44,8 @@ SIZE = re.compile(r"[1-9][0-9]{0,19}[bkmgBKMG]?")
 SPECIFIER = re.compile(f"%(?![{SPECIFIERS}])")
 FILE = re.compile(r"(/[A-Za-z0-9_.@+-]+)+")
 MODE = re.compile(r"0?[0-7]{3}")
-MOST_REPLICAS = 1000
+#: Of one service, and of all services of an application.
+MOST_REPLICAS, MOST_REPLICAS_IN_ALL = 1000, 2000
 _ON_EACH = "a global service has one replica on each machine that fits"
 # constraints that say where each replica goes
 PER_REPLICA = ("machine_id", "machine_of", "spread_by", "max_per_machine", "sticky", "single")
@@ -300,12 +301,21 @@ def name_errors(application: str) -> list[str]:
     return [f'the name of the application is "{application}": {hint}']
 
 
+def find_total_errors(services: t.Iterable[Service]) -> list[str]:
+    """Return an error if an application has too many replicas. A service without any counts as one."""
+    total = sum(max(service.replicas or 1, 1) for service in services)
+    hint = f"give at most {MOST_REPLICAS} to a service, and {MOST_REPLICAS_IN_ALL} to all together"
+    return [f"the services have {total} replicas: {hint}"] if total > MOST_REPLICAS_IN_ALL else []
+
+
 def validate(deployment: Deployment, now: float) -> list[str]:
     """Return all errors of a deployment that need no look at the cluster, a sentence each.
 
     :param now: seconds since the epoch, at which certificates must be valid
     """
     services, proxies, group = deployment.services, deployment.proxies, deployment.name
+    if errors := find_total_errors(services):  # the checks below compare each service with each
+        return errors
     errors = name_errors(group)
     names = [service.name for service in services]
     errors += [

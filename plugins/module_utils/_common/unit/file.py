@@ -336,10 +336,10 @@ _PARTS = {"docker.service": (ENGINE, DISK), "docker.socket": (ENGINE, DISK), "fl
 _TRUE = ("true", "yes", "1", "on", "t")
 _FALSE = ("false", "no", "0", "off", "f")
 
-_SIZE = re.compile(r"([0-9]+(?:\.[0-9]+)?)([KMGT]?)")
+_SIZE = re.compile(r"([0-9]{1,20}(?:\.[0-9]+)?)([KMGT]?)")
 _SIZE_FACTOR = {"": 1, "K": 2**10, "M": 2**20, "G": 2**30, "T": 2**40}
 _COUNT = re.compile(r"[0-9]{1,6}")
-_CPUS = re.compile(r"([0-9]+(?:\.[0-9]+)?)(%?)")
+_CPUS = re.compile(r"([0-9]{1,20}(?:\.[0-9]+)?)(%?)")
 
 
 def _size(text: str) -> int | None:
