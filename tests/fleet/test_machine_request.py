@@ -168,6 +168,7 @@ async def test_ports_and_volumes_that_others_hold_are_reported(play: Play) -> No
 
 def test_every_call_is_answered_by_this_program_or_by_fleetd() -> None:
     assert {*machine_request.HANDLERS} == {kind for kind in CALLS.values() if not kind.by_fleetd}
+    assert all(callable(machine_request.load_function(kind)) for kind in machine_request.DATA_FUNCTIONS)
 
 
 def test_no_volume_is_copied_from_a_container_that_does_not_stop(play: Play, tmp_path: Path) -> None:

@@ -16,8 +16,9 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
+from importlib import import_module
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from ..client.session import Session, out
 from ..common import codec
@@ -35,8 +36,6 @@ from .storage import Storage
 
 #: The end of the name of a container whose application the cluster is taking over.
 REPLACED = ".replaced"
-
-_Functions = Mapping[type[Call[Any]], Callable[..., object]]
 
 
 @dataclass
@@ -178,94 +177,62 @@ def _remove_containers(context: Context, call: calls.RemoveContainers) -> None:
             output("docker", "rm", "--", *names)
 
 
-def _attempt(context: Context, call: Call[Any], function: Callable[..., object], *first: object) -> object:
-    """Return what a function makes of a call; its empty result after an error, of its own or of an earlier call."""
+#: The function for each call about data, by name: only its module is imported, as a process starts for each request.
+DATA_FUNCTIONS: Mapping[type[Call[Any]], str] = {
+    volumes.InspectVolume: "volume_tasks.inspect",
+    volumes.MarkVolumes: "volume_tasks.mark",
+    volumes.CheckVolumes: "volume_tasks.check",
+    volumes.RunCommand: "volume_tasks.run_command",
+    volumes.ServeVolumes: "volume_tasks.serve",
+    volumes.ReceiveVolumes: "volume_tasks.receive",
+    volumes.CopyVolumes: "volume_tasks.copy",
+    volumes.DiscardMove: "volume_tasks.discard",
+    volumes.KeepAside: "volume_tasks.keep_aside",
+    volumes.EnterPool: "snapshot_tasks.enter_pool",
+    volumes.SendSnapshot: "snapshot_tasks.send_snapshot",
+    volumes.ReceiveSnapshot: "snapshot_tasks.receive_snapshot",
+    volumes.PromoteSnapshot: "snapshot_tasks.promote",
+    volumes.DropSnapshots: "snapshot_tasks.drop_snapshots",
+    volumes.MeasureRoom: "snapshot_tasks.measure_room",
+    data.ListData: "inventory.list_data",
+    data.CheckStandbys: "inventory.check_standbys",
+    data.HashSnapshot: "inventory.hash_snapshot",
+    data.FindOlderFiles: "trials.find_older_files",
+    data.MeasureMemory: "trials.measure_memory",
+    volumes.PrepareFreeze: "frozen.prepare",
+    volumes.FreezeVolumes: "frozen.freeze",
+    data.ListBackups: "backups.list_backups",
+    data.SaveVolumes: "backups.save_volumes",
+    data.CommitBackup: "backups.commit_backup",
+    data.CheckRepository: "backups.check_repository",
+    data.SaveRelease: "saved_release.save_release",
+    data.ReadSecrets: "saved_release.read_secrets",
+    data.StageVolumes: "staging.stage_volumes",
+    data.InstallVolumes: "staging.install_volumes",
+    data.DiscardStaged: "staging.discard_staged",
+}
+
+
+def load_function(kind: type[Call[Any]]) -> Callable[..., object]:
+    """Return the function of a call about data."""
+    module, _dot, name = DATA_FUNCTIONS[kind].partition(".")
+    return cast("Callable[..., object]", getattr(import_module(f".{module}", __package__), name))
+
+
+def _work_on_data(context: Context, call: Call[Any]) -> object:
+    """Return the result of a call about data; its empty one after an error, of its own or of an earlier call."""
+    function = load_function(type(call))
+    if isinstance(call, data.StageVolumes):
+        function = partial(function, context.files)
+    elif call.files:
+        from .restic import Repository
+
+        function = partial(function, Repository.from_settings(context.files[call.files[0]]))
     try:
-        return call.empty if context.errors else function(*first, call)
+        return call.empty if context.errors else function(call)
     except (CtlError, OSError, ValueError) as error:
         context.errors.append(str(error))
         return call.empty
-
-
-def _work_on_volumes(context: Context, call: Call[Any]) -> object:
-    from . import volume_tasks
-
-    functions: _Functions = {
-        volumes.InspectVolume: volume_tasks.inspect,
-        volumes.MarkVolumes: volume_tasks.mark,
-        volumes.CheckVolumes: volume_tasks.check,
-        volumes.RunCommand: volume_tasks.run_command,
-        volumes.ServeVolumes: volume_tasks.serve,
-        volumes.ReceiveVolumes: volume_tasks.receive,
-        volumes.CopyVolumes: volume_tasks.copy,
-        volumes.DiscardMove: volume_tasks.discard,
-        volumes.KeepAside: volume_tasks.keep_aside,
-    }
-    return _attempt(context, call, functions[type(call)])
-
-
-def _work_on_snapshots(context: Context, call: Call[Any]) -> object:
-    from . import snapshot_tasks
-
-    functions: _Functions = {
-        volumes.EnterPool: snapshot_tasks.enter_pool,
-        volumes.SendSnapshot: snapshot_tasks.send_snapshot,
-        volumes.ReceiveSnapshot: snapshot_tasks.receive_snapshot,
-        volumes.PromoteSnapshot: snapshot_tasks.promote,
-        volumes.DropSnapshots: snapshot_tasks.drop_snapshots,
-        volumes.MeasureRoom: snapshot_tasks.measure_room,
-    }
-    return _attempt(context, call, functions[type(call)])
-
-
-def _look_at_data(context: Context, call: Call[Any]) -> object:
-    from . import inventory, trials
-
-    functions: _Functions = {
-        data.ListData: inventory.list_data,
-        data.CheckStandbys: inventory.check_standbys,
-        data.HashSnapshot: inventory.hash_snapshot,
-        data.FindOlderFiles: trials.find_older_files,
-        data.MeasureMemory: trials.measure_memory,
-    }
-    return _attempt(context, call, functions[type(call)])
-
-
-def _freeze_volumes(context: Context, call: Call[Any]) -> object:
-    from . import frozen
-
-    functions: _Functions = {volumes.PrepareFreeze: frozen.prepare, volumes.FreezeVolumes: frozen.freeze}
-    return _attempt(context, call, functions[type(call)])
-
-
-def _use_repository(context: Context, call: Call[Any]) -> object:
-    from . import backups, restic
-
-    functions: _Functions = {
-        data.ListBackups: backups.list_backups,
-        data.SaveVolumes: backups.save_volumes,
-        data.CommitBackup: backups.commit_backup,
-        data.CheckRepository: backups.check_repository,
-    }
-    return _attempt(context, call, functions[type(call)], restic.Repository.from_settings(context.files[call.files[0]]))
-
-
-def _use_saved_release(context: Context, call: Call[Any]) -> object:
-    from . import restic, saved_release
-
-    functions: _Functions = {data.SaveRelease: saved_release.save_release, data.ReadSecrets: saved_release.read_secrets}
-    return _attempt(context, call, functions[type(call)], restic.Repository.from_settings(context.files[call.files[0]]))
-
-
-def _fill_volumes(context: Context, call: Call[Any]) -> object:
-    from . import staging
-
-    functions: _Functions = {
-        data.StageVolumes: partial(staging.stage_volumes, context.files),
-        data.InstallVolumes: staging.install_volumes,
-        data.DiscardStaged: staging.discard_staged,
-    }
-    return _attempt(context, call, functions[type(call)])
 
 
 def _inspect_images(_context: Context, call: calls.InspectImages) -> dict[str, Image]:
@@ -326,17 +293,7 @@ HANDLERS: Mapping[type[Call[Any]], Callable[[Context, Any], object]] = {
     calls.RestoreContainers: _restore_containers,
     calls.RemoveContainers: _remove_containers,
     calls.RemoveVolume: _remove_volume,
-    **dict.fromkeys((volumes.InspectVolume, volumes.MarkVolumes, volumes.CheckVolumes), _work_on_volumes),
-    **dict.fromkeys((volumes.RunCommand, volumes.ServeVolumes, volumes.ReceiveVolumes), _work_on_volumes),
-    **dict.fromkeys((volumes.CopyVolumes, volumes.DiscardMove, volumes.KeepAside), _work_on_volumes),
-    **dict.fromkeys((volumes.EnterPool, volumes.SendSnapshot, volumes.ReceiveSnapshot), _work_on_snapshots),
-    **dict.fromkeys((volumes.PromoteSnapshot, volumes.DropSnapshots, volumes.MeasureRoom), _work_on_snapshots),
-    **dict.fromkeys((data.ListData, data.CheckStandbys, data.HashSnapshot), _look_at_data),
-    **dict.fromkeys((data.FindOlderFiles, data.MeasureMemory), _look_at_data),
-    **dict.fromkeys((volumes.PrepareFreeze, volumes.FreezeVolumes), _freeze_volumes),
-    **dict.fromkeys((data.ListBackups, data.SaveVolumes, data.CommitBackup, data.CheckRepository), _use_repository),
-    **dict.fromkeys((data.SaveRelease, data.ReadSecrets), _use_saved_release),
-    **dict.fromkeys((data.StageVolumes, data.InstallVolumes, data.DiscardStaged), _fill_volumes),
+    **dict.fromkeys(DATA_FUNCTIONS, _work_on_data),
 }
 
 
