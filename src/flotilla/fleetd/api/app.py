@@ -32,7 +32,10 @@ from ...runtime.metrics import CONTENT_TYPE as METRICS_TYPE
 from ...runtime.metrics import Metrics
 from ...store.files import FileStore
 from ...store.model import RecordError
-from ...store.services import ServiceRegistry
+from ...store.services import AnnouncementError, ServiceRegistry
+from ..cluster.remote_exec import RequestError
+from ..data.users import RefusedError
+from ..data.work import WorkError
 from ..host import supervisor_client
 from ..leader.notices import Notice
 from . import viewer
@@ -123,6 +126,10 @@ async def _answer(request: web.Request, handler: Handler, guard: Guard) -> tuple
         status, message = exc.status, exc.message
     except DeniedError as exc:
         status, message = 403, str(exc)
+    except (RequestError, AnnouncementError) as exc:
+        status, message = 400, str(exc)
+    except (RefusedError, WorkError) as exc:
+        status, message = 409, str(exc)
     except (EtcdError, RecordError) as exc:
         status, message = 503, str(exc)
     except web.HTTPException as exc:

@@ -15,8 +15,7 @@ from ...common.unit.file import unit_hash
 from ...common.unit.name import is_machine_id, quote
 from ...messages.service_names import name_replica
 from ...store.model import INACTIVE, LAUNCHED, LOADED, JobState, RecordError, UnitState
-from ..cluster.remote_exec import Request, RequestError, command
-from ..data.users import RefusedError
+from ..cluster.remote_exec import Request, command
 from ..leader.notices import Notice, show
 from . import schema
 from .access import Role, explain_scope
@@ -245,10 +244,7 @@ class Handlers:
 
     async def _execute(self, request: web.Request, wanted: Request) -> web.StreamResponse:
         """Have a machine run it; plain text, with the exit status in X-Exit-Status unless the text has no end."""
-        try:
-            command(wanted)
-        except RequestError as exc:
-            raise ApiError(400, str(exc)) from None
+        command(wanted)  # raises for what no machine would run
         machine = await self._machine_of(request, wanted.unit)
         CONNECTION.get().what += f" machine={quote(machine)}"
         CONNECTION.get().entry.action = wanted.what
@@ -273,10 +269,8 @@ class Handlers:
         if draining and not is_machine_id(machine):  # one that is switched off may be told not to come back
             await self._present(machine)
         if draining and volumes == "move":
-            try:  # first, so that their units run on during the first copy
-                await self.registry.volumes.drain(machine, request.query.getall("with", []))
-            except RefusedError as error:
-                raise ApiError(409, str(error)) from None
+            # first, so that their units run on during the first copy
+            await self.registry.volumes.drain(machine, request.query.getall("with", []))
         elif draining:
             await self.registry.volumes.switch_over(machine)
         await self.registry.set_drain(machine, draining, volumes == "move")

@@ -19,7 +19,7 @@ from ...common.unit.name import quote
 from ...etcd import EtcdError, WatchEvent
 from ...runtime.tasks import cancel_and_wait, run_until_first
 from ...store.model import RecordError
-from ...store.services import Announcement, AnnouncementError, ServiceRegistry, check
+from ...store.services import Announcement, ServiceRegistry, check
 from ..cluster.remote_exec import Answer
 from . import viewer
 from .access import Role
@@ -231,10 +231,7 @@ class Streams:
         CONNECTION.get().entry.is_change = False
         if not CONNECTION.get().client.local:
             raise ApiError(403, "a machine announces what runs on it: use its own socket")
-        try:
-            port = check(service, unit, address, query.get("port", ""))
-        except AnnouncementError as exc:
-            raise ApiError(400, str(exc)) from None
+        port = check(service, unit, address, query.get("port", ""))
         CONNECTION.get().what += f" port={port}"
         response = _stream()
         gone = CONNECTION.get().gone

@@ -10,8 +10,6 @@ A volume is named by ``machine`` and ``name`` in the query.
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable
-from typing import TypeVar
 
 from aiohttp import web
 
@@ -20,8 +18,6 @@ from ...messages.protection import RESTORE, UPLOAD, VERIFY, VOLUME, OperationReq
 from ...messages.volumes import BACKUP, STANDBY, MoveRequest, Volume, VolumeList, VolumeStatus
 from ...plan.render.files import name_backup_file
 from ...store.files import FileStore
-from ..data.users import RefusedError
-from ..data.work import WorkError
 from ..protection.requests import Requests
 from .answers import ApiError
 from .applications import WAIT_SECONDS, read_number, require_volume_owner
@@ -29,8 +25,6 @@ from .bodies import check_volume, record_answer, record_body
 from .connections import CONNECTION
 from .guard import get_client, require_access, require_admin
 from .registry import Registry
-
-T = TypeVar("T")
 
 
 def _named(machine: str, name: str) -> tuple[str, str]:
@@ -41,13 +35,6 @@ def _named(machine: str, name: str) -> tuple[str, str]:
 
 def _queried(request: web.Request) -> tuple[str, str]:
     return _named(request.query.get("machine", ""), request.query.get("name", ""))
-
-
-async def _unless_refused(work: Awaitable[T]) -> T:
-    try:
-        return await work
-    except (RefusedError, WorkError) as error:
-        raise ApiError(409, str(error)) from None
 
 
 def _check_application(name: str, settings: str = "") -> None:
@@ -100,16 +87,16 @@ class Volumes:
         entry, (machine, name) = CONNECTION.get().entry, _queried(request)
         entry.action, entry.detail = "volume rm", f"{name} on machine {machine[:8]}"
         entry.application = await require_volume_owner(self._registry, machine, name)
-        await _unless_refused(self._registry.volumes.remove(machine, name))
+        await self._registry.volumes.remove(machine, name)
         return web.Response(status=204)
 
     async def post_move(self, request: web.Request) -> web.Response:
         wanted = await record_body(request, MoveRequest)
         _named(wanted.machine, wanted.name)
-        return record_answer(await _unless_refused(self._registry.volumes.move(wanted)))
+        return record_answer(await self._registry.volumes.move(wanted))
 
     async def delete_move(self, request: web.Request) -> web.Response:
-        await _unless_refused(self._registry.volumes.cancel(*_queried(request)))
+        await self._registry.volumes.cancel(*_queried(request))
         return web.Response(status=204)
 
     async def post_inventory(self, request: web.Request) -> web.Response:
@@ -122,7 +109,7 @@ class Volumes:
         name, settings = request.query.get("application", ""), request.query.get("settings", "")
         _check_application(name, settings)
         require_access(name)
-        return record_answer(await _unless_refused(self._requests.list_backups(name, settings)))
+        return record_answer(await self._requests.list_backups(name, settings))
 
     async def get_protection(self, request: web.Request) -> web.Response:
         """Answer with an application's record, once its revision is not the query's ``revision``."""
@@ -142,4 +129,4 @@ class Volumes:
         entry.action, entry.detail, entry.is_change = wanted.kind, wanted.destination, not wanted.dry_run
         if wanted.kind == RESTORE or wanted.destination:  # whoever can write to a repository decides where its data go
             require_admin("a restore, and a copy into a volume,")
-        return record_answer(await _unless_refused(self._requests.submit(wanted)))
+        return record_answer(await self._requests.submit(wanted))
