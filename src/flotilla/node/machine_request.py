@@ -11,6 +11,7 @@ from __future__ import annotations
 import contextlib
 import io
 import json
+import os
 import socket
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -32,7 +33,7 @@ from . import supervisor
 from .foreign_containers import describe_foreign
 from .images import images, pull
 from .programs import output, run
-from .storage import Storage
+from .storage import Storage, is_of_system
 
 #: The end of the name of a container whose application the cluster is taking over.
 REPLACED = ".replaced"
@@ -66,7 +67,12 @@ def _inspect(ids: Sequence[str]) -> list[dict[str, Any]]:
 
 def _list_resources(_context: Context, call: calls.ListResources) -> calls.Resources:
     found = codec.decode(calls.Resources, supervisor.ask({"action": "resources"}, call.seconds / 2))
-    return replace(found, volumes=(*found.volumes, *(path for path in call.folders if not Storage(path).is_empty())))
+    return replace(
+        found,
+        volumes=(*found.volumes, *(path for path in call.folders if not Storage(path).is_empty())),
+        existing=tuple(filter(os.path.exists, call.folders)),
+        system=tuple(filter(is_of_system, call.folders)),
+    )
 
 
 def _identify_engine(_context: Context, _call: calls.IdentifyEngine) -> calls.EngineVersion:
