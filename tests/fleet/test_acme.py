@@ -7,7 +7,10 @@ import datetime
 import http.client
 import os
 import socket
+import ssl
+import subprocess
 import sys
+import threading
 import time
 from pathlib import Path
 from types import SimpleNamespace
@@ -142,6 +145,51 @@ def test_what_a_host_answers(sent: bytes, answer: str | None, monkeypatch: pytes
         assert acme._answer("192.0.2.1", "shop.example", "/word") == answer
         first, *headers = far.recv(1000).splitlines()
         assert (first, b"Host: shop.example" in headers) == (b"GET /word HTTP/1.1", True)
+
+
+def redirect(location: str) -> bytes:
+    return f"HTTP/1.0 301 Moved\r\nLocation: {location}\r\nContent-Length: 5\r\n\r\nmoved".encode()
+
+
+WORD, FIRST = b"HTTP/1.0 200 OK\r\nContent-Length: 4\r\n\r\nword", ("192.0.2.1", 80)
+NOT_FOLLOWED = ("//a.example:81/word", "ftp://a.example/word", "//192.0.2.2/word", "/other", "//[/word", "//a.b:x/word")
+
+
+@pytest.mark.parametrize(
+    ("sent", "asked", "answer"),
+    [
+        ([redirect("https://shop.example/word"), WORD], [FIRST, ("192.0.2.1", 443)], "word"),
+        ([redirect("//www.shop.example/word?a"), WORD], [FIRST, ("www.shop.example", 80)], "word"),
+        ([*[redirect("/word")] * 10, WORD], [FIRST] * 11, "word"),
+        ([redirect("/word")] * 11, [FIRST] * 11, ""),
+        *(([redirect(location)], [FIRST], "moved") for location in NOT_FOLLOWED),
+    ],
+    ids=["to HTTPS", "to another name", "ten times", "for ever", *NOT_FOLLOWED],
+)
+def test_redirects_are_followed_as_by_the_authority(sent, asked, answer, tmp_path, monkeypatch) -> None:
+    """Each connection is a pair of sockets. At port 443 it has a certificate that nobody trusts, for another name."""
+
+    def serve(far, port, text):
+        if port == 443:
+            key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-keyout", "-"]
+            command = ["openssl", "req", "-x509", "-nodes", "-subj", "/CN=balancer", *key]
+            (tmp_path / "pem").write_bytes(subprocess.run(command, capture_output=True, check=True).stdout)
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(tmp_path / "pem")
+            far = context.wrap_socket(far, server_side=True)
+        with far:
+            far.recv(1000)
+            far.sendall(text)
+
+    def connect(place, _seconds):
+        near, far = socket.socketpair()
+        threading.Thread(target=serve, args=(far, place[1], sent[len(places)]), daemon=True).start()
+        places.append(place)
+        return near
+
+    places = []
+    monkeypatch.setattr(socket, "create_connection", connect)
+    assert (acme._answer("192.0.2.1", "shop.example", "/word"), places) == (answer, asked)
 
 
 def test_the_responder_serves_tokens_alone_at_one_address_and_not_as_root(tmp_path: Path) -> None:

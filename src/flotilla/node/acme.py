@@ -18,6 +18,7 @@ import re
 import secrets
 import shutil
 import socket
+import ssl
 import subprocess
 import sys
 import time
@@ -25,6 +26,7 @@ from collections.abc import Iterator, Mapping
 from functools import partial
 from http.client import HTTPException
 from pathlib import Path
+from urllib.parse import SplitResult, urljoin, urlsplit
 
 from ..client.connection import Connection, read_pieces
 from ..client.session import Session, tell
@@ -41,6 +43,8 @@ from .programs import mesh_address, warn, without_secrets
 REACHED = 30.0  # seconds in which all proxies have heard where this answers
 LOOK = 3600.0  # seconds between two tries, and that are slept at most, as the clock may be set meanwhile
 COMMAND_TIMEOUT = 300.0
+#: Let's Encrypt follows so many redirects, to these schemes and ports.
+REDIRECTS, PORTS = 10, {"http": 80, "https": 443}
 LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory"
 FROM = "# from "  # begins the first line of a certificate's file, which readers of PEM pass over
 _STAMP = re.compile(r"^\d{4}/\d\d/\d\d \d\d:\d\d:\d\d ", re.MULTILINE)
@@ -106,15 +110,48 @@ def _addresses(host: str) -> list[str]:
         return []
 
 
-def _answer(address: str, host: str, path: str) -> str | None:
-    connection = Connection(partial(socket.create_connection, (address, 80), 5), host)
+def _connect(address: str, url: SplitResult) -> socket.socket:
+    plain = socket.create_connection((address, url.port or PORTS[url.scheme]), 5)
+    if url.scheme == "http":
+        return plain
+    # the authority checks no certificate either: it is asked for the first valid one
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context.wrap_socket(plain, server_hostname=url.hostname)
+
+
+def _follow(url: SplitResult, location: str) -> SplitResult | None:
+    """Return where a redirect leads, if the authority follows it and our answer can be there.
+
+    So whoever has the host cannot have a machine ask for any other path, nor name a server by its address.
+    """
     try:
-        # whoever has that address may answer without end
-        return next(read_pieces(connection.ask("GET", path)), b"").decode("utf-8", "replace")
-    except (OSError, HTTPException):
+        target = urlsplit(urljoin(url.geturl(), location))
+        is_web = target.scheme in PORTS and target.port in (None, *PORTS.values())
+    except ValueError:
         return None
-    finally:
-        connection.close()
+    is_name = re.fullmatch(r"([a-z0-9_-]{1,63}[.])+[a-z][a-z0-9-]{0,62}[.]?", target.hostname or "")
+    return target if is_web and is_name and target.path == url.path and location.isascii() else None
+
+
+def _answer(address: str, host: str, path: str) -> str | None:
+    """Return what the authority would read for a path, beginning at this address of a host; None for nothing."""
+    url = urlsplit(f"http://{host}{path}")
+    for _request in range(1 + REDIRECTS):
+        server = address if url.hostname == host else str(url.hostname)
+        connection = Connection(partial(_connect, server, url), url.netloc)
+        try:
+            response = connection.ask("GET", f"{path}?{url.query}" if url.query else path)
+            location = response.getheader("Location") if response.status in (301, 302, 303, 307, 308) else None
+            if not (location and (target := _follow(url, location))):
+                # whoever has that address may answer without end
+                return next(read_pieces(response), b"").decode("utf-8", "replace")
+        except (OSError, HTTPException):
+            return None
+        finally:
+            connection.close()
+        url = target
+    return ""
 
 
 class Issuer:
