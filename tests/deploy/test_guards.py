@@ -19,7 +19,9 @@ STRIP = {"strip_path": True}
 
 def plan(*listen: Entry, web: Entry = WEB, **more: Any) -> Planned:
     entries = [{"service": "web", **entry} for entry in listen]
-    return service_plan([web], proxies=[{"name": "front", "listen": entries, "acme": {"email": "a@b.c"}}], **more)
+    front = {"name": "front", "listen": entries, "acme": {"email": "a@b.c"}}
+    behind_tls = {"trusted_proxies": ["198.51.100.1"]} if any("basic_auth" in entry for entry in listen) else {}
+    return service_plan([web], proxies=[front | behind_tls], **more)
 
 
 @pytest.mark.parametrize(

@@ -68,7 +68,12 @@ DB_IN_COMPOSE = {
 SITES = {
     "listen": [
         {"host": f"{SECRET}.example", "path": f"/{SECRET}", "target": 80, "tls": True, "maintenance": f"<p>{SECRET}"},
-        {"host": "a.example", "redirect": f"https://b.example/{SECRET}", "basic_auth": {SECRET: f"$$6$${SECRET * 9}"}},
+        {
+            "host": "a.example",
+            "tls": True,
+            "redirect": f"https://b.example/{SECRET}",
+            "basic_auth": {SECRET: f"$$6$${SECRET * 9}"},
+        },
     ],
     "acme": {
         "email": f"{SECRET}@example.org",

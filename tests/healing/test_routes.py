@@ -21,14 +21,15 @@ HOST = "shop.example"
 
 def test_paths_wildcards_redirects_and_guards(shop: Application, lab: Lab) -> None:
     hashed = subprocess.check_output(["openssl", "passwd", "-6", "secret"], text=True).strip().replace("$", "$$")
+    everybody = {"allow": ["0.0.0.0/0", "::/0"]}
     web = [
         {"host": HOST, "access_log": True},
-        {"host": HOST, "path": "/admin", "basic_auth": {"ada": hashed}},
+        {"host": HOST, "path": "/admin", "basic_auth": {"ada": hashed}, **everybody},
         {"host": HOST, "path": "/office", "allow": ["192.0.2.0/24"]},
         {"host": HOST, "path": "/near", "allow": [f"{lab.gateway}/32"]},
         {"host": f"www.{HOST}", "redirect": f"https://{HOST}/new"},
-        {"host": f"closed.{HOST}", "maintenance": "<p>Back at 10, 100% sure</p>"},
-        {"host": f"quick.{HOST}", "timeout": 1},
+        {"host": f"closed.{HOST}", "maintenance": "<p>Back at 10, 100% sure</p>", **everybody},
+        {"host": f"quick.{HOST}", "timeout": 1, **everybody},
     ]
     api = [{"host": HOST, "path": "/api/", "strip_path": True}, {"host": f"*.{HOST}"}]
     urls = ["--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls=http://rpc:2379"]

@@ -24,7 +24,7 @@ from ..messages.machine_requests import Image, MachineReport, MachineRequest
 from ..messages.releases import DEPLOYING, MONITORING, Clone, ClusterState, ImagePin, ReleaseStatus
 from ..messages.service_names import name_replica, service_name, short_name
 from ..messages.verdict import Finding, time_text
-from ..plan import network
+from ..plan import network, openings
 from ..plan.data import own_data, share_metadata
 from ..plan.partial import add_dependencies
 from ..plan.release import ReleasePlan
@@ -216,6 +216,10 @@ class _Run:
         staying = {one.reference: Image("", ports=one.ports, volumes=one.volumes) for one in self._state.release.images}
         described = {**staying, **described} if self._only else described
         deployment, warnings = self._application.deployment(self._state, described)
+        private = openings.judge_home_paths(deployment, self._state)
+        if private.errors:
+            raise RefusedError(private.errors)
+        warnings = [*warnings, *private.warnings]
         # builds have paths and arguments that only this computer needs
         deploy = Deploy(replace(deployment, builds=()), tuple(pins.values()), self._options.probe_image)
         deploy = replace(deploy, clone=self._options.clone, only=tuple(self._only))

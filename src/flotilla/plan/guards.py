@@ -70,7 +70,7 @@ def _leads_around(entry: Route, guarded: Route, routes: Sequence[Route]) -> bool
     is_in_range = entry.service == guarded.service != "" and not {*guarded.targets}.isdisjoint(entry.targets)
     if entry.protocol != guarded.protocol or not (entry.announced == guarded.announced or is_in_range):
         return False
-    if _is_local(entry) or _is_another_site(entry, guarded):
+    if _is_local(entry) or (_is_another_site(entry, guarded) and not guarded.path):
         return False
     inner = _path_at_service(guarded)
     if entry.options.strip_path:
@@ -119,24 +119,55 @@ def _find_forgeries(deployment: Deployment, own: Sequence[Route], routes: Sequen
             )
 
 
+def _list_guarded(routes: Sequence[Route]) -> list[Route]:
+    return [
+        route for route in routes if route.announced and route.options.guards and not route.options.admits_everybody
+    ]
+
+
+def _find_open_entries(own: Sequence[Route], routes: Sequence[Route]) -> Iterator[tuple[Route, Route]]:
+    """Yield each entry that leads around a guard, with the guarded route, if one of the two is among ``own``."""
+    for guarded in _list_guarded(routes):
+        around = (entry for entry in routes if _leads_around(entry, guarded, routes) and _is_weaker(entry, guarded))
+        yield from ((entry, guarded) for entry in around if entry in own or guarded in own)
+
+
+def _explain_open_entry(entry: Route, guarded: Route) -> str:
+    return (
+        f"proxy {guarded.proxy} guards {guarded.announced} for {_describe(guarded)}, and proxy {entry.proxy} leaves"
+        f" it open{' to more clients' if entry.options.guards else ''} for {_describe(entry)}: give it the same guard"
+        f" there, or remove that entry or port; if it is meant to be open, say so in listen with {_EVERYBODY}"
+    )
+
+
+def find_open_names(own: Sequence[Route], others: Sequence[Route]) -> list[str]:
+    """Return a sentence for each further host name of a service under which a guarded path of it is open."""
+    return [_explain_open_entry(*pair) for pair in _find_open_entries(own, [*own, *others]) if _is_another_site(*pair)]
+
+
+def find_clear_passwords(own: Sequence[Route]) -> Iterator[str]:
+    """Yield a sentence for each route that asks the internet for a password without TLS. A balancer may have TLS."""
+    for route in (route for route in own if route.options.basic_auth and not route.tls):
+        if not (_is_local(route) or route.options.allow or route.trusted_proxies or route.options.accept_proxy):
+            yield (
+                f"proxy {route.proxy} asks for the passwords of {_describe(route)} in clear text: write tls: true, or"
+                " name in allow the networks that you trust with them"
+            )
+
+
 def bypass_errors(deployment: Deployment, state: ClusterState) -> list[str]:
-    """Return an error for each way around a guard in which a valid deployment has a part."""
+    """Return an error for each way around a guard in which a valid deployment has a part.
+
+    Those by another host name are left to :func:`find_open_names`.
+    """
     own = [route for one in deployment.proxies for route in proxy.routes(one, deployment.services)]
     routes = [*own, *(route for network in state.other_networks.values() for route in network.routes)]
     errors = list(_find_forgeries(deployment, own, routes))
-    for guarded in (route for route in routes if route.announced and route.options.guards):
-        if guarded.options.admits_everybody:
-            continue
+    for guarded in _list_guarded(routes):
         errors += [
             f"service {service} is guarded for {_describe(guarded)}, and open to everybody by"
             f' "{text}" in ports: remove that, or publish it at 127.0.0.1'
             for service, text in _list_published(deployment, guarded)
         ]
-        errors += [
-            f"proxy {guarded.proxy} guards {guarded.announced} for {_describe(guarded)}, and proxy {entry.proxy} leaves"
-            f" it open{' to more clients' * entry.options.guards} for {_describe(entry)}: give it the same guard there,"
-            f" or remove that entry or port; if it is meant to be open, say so in listen with {_EVERYBODY}"
-            for entry in routes
-            if _leads_around(entry, guarded, routes) and _is_weaker(entry, guarded) and (entry in own or guarded in own)
-        ]
+    errors += [_explain_open_entry(*pair) for pair in _find_open_entries(own, routes) if not _is_another_site(*pair)]
     return list(dict.fromkeys(errors))

@@ -25,7 +25,7 @@ from ..spec.deployment import Deployment
 from ..spec.proxy import Proxy
 from ..spec.request import Deploy, Policy, ReleaseRequest, RollBack
 from ..spec.service import Service
-from . import clones, losses, network, ownership, preflight, rollback, takeover
+from . import clones, losses, network, openings, ownership, preflight, rollback, takeover
 from .errors import PlanError
 from .release import Known, ReleasePlan, plan_release, plan_removal, plan_rollback, plan_scale, plan_secrets
 from .validation import IMAGE, MOST_REPLICAS, validate
@@ -119,9 +119,12 @@ def _plan_deploy(deploy: Deploy, known: Known, policy: Policy) -> ReleasePlan:
         plan = _plan_clone(deployment, deploy, known, policy)
     else:
         plan = plan_release(deployment, pins, replace(known, reports=reports), policy)
+    left_open = openings.judge_routes(plan.release.network.routes, state)
+    of_machines = () if reports is None else preflight.errors(deployment, plan.release, state, reports)
     return replace(
         plan,
-        errors=(*plan.errors, *(() if reports is None else preflight.errors(deployment, plan.release, state, reports))),
+        errors=(*plan.errors, *left_open.errors, *of_machines),
+        warnings=(*plan.warnings, *left_open.warnings),
         release=replace(plan.release, takeover=deploy.taken_over, origin=_choose_origin(deploy, known)),
         versions=known.versions,
         new_files=known.new_files,
@@ -139,11 +142,14 @@ def _plan_roll_back(wanted: RollBack, known: Known) -> ReleasePlan:
         raise PlanError(f"release {number} was to remove {name}: choose another, or run 'flotilla down'")
     questions = (*rollback.warn_of_migrations(known.state, number), *rollback.warn_of_secrets(known.old_secrets))
     variables = ", ".join(name for name in known.old_variables if name not in known.old_secrets)
+    of_variables = [f"the variables {variables} get the values of release {number}"] if variables else []
+    # the way back to a release that has run stays free
+    opened_again = openings.judge_routes(known.kept[number].network.routes, known.state).errors
     return replace(
         plan_rollback(known.kept[number], known.state),
         rollback_to=number,
         questions=() if wanted.is_confirmed else questions,
-        warnings=(f"the variables {variables} get the values of release {number}",) if variables else (),
+        warnings=(*of_variables, *opened_again),
     )
 
 
