@@ -46,4 +46,5 @@ def test_twenty_thousand_replicas_are_refused_however_they_are_spread(shop: Shop
     shop.write(1, services(1000))
     assert "2000 to all together" in shop.refused("up")
     shop.up(1, services(0))
+    assert "2000 to all together" in shop.refused("scale", *(f"{name}=1000" for name in names))
     assert "20000 replicas are too many: give 0 to 1000" in shop.refused("scale", "web=20000")

@@ -28,7 +28,7 @@ from ..spec.service import Service
 from . import clones, losses, network, openings, ownership, preflight, rollback, takeover
 from .errors import PlanError
 from .release import Known, ReleasePlan, plan_release, plan_removal, plan_rollback, plan_scale, plan_secrets
-from .validation import IMAGE, MOST_REPLICAS, validate
+from .validation import IMAGE, MOST_REPLICAS, find_total_errors, validate
 
 #: The fields of a service that a client sends, beside the keys of ``service_list``.
 _OF_COMPOSE = ("compose_config", "project_files", "retries", "required_paths", "image_volumes")
@@ -167,6 +167,9 @@ def _plan_scale(counts: Mapping[str, int], state: ClusterState) -> ReleasePlan:
         for name in counts
         if not deployment.service(name)
     ]:
+        raise PlanError(*errors)
+    counted = (replace(one, replicas=counts.get(one.name, one.replicas)) for one in deployment.services)
+    if errors := find_total_errors(counted):
         raise PlanError(*errors)
     return plan_scale(counts, deployment, state)
 
