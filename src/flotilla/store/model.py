@@ -16,7 +16,7 @@ import logging
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeVar, cast
 
 from ..common import codec
 from ..common.protocol import PROTOCOL
@@ -343,13 +343,13 @@ _READERS: dict[object, Callable[[str, dict[str, Any], str], object]] = {
 
 def _read_fields(kind: type[T], key: str, record: dict[str, Any], /, **given: object) -> T:
     """Return a dataclass with the ``given`` fields, and with all others as a record has them."""
-    stored = ((name, of_type) for name, of_type in codec.annotations_of(kind).items() if name not in given)
+    stored = ((name, of_type) for name, of_type in codec.annotations_of(cast("Any", kind)).items() if name not in given)
     return kind(**given, **{name: _READERS[of_type](key, record, name) for name, of_type in stored})
 
 
-def _dump_fields(record: object, always: Collection[str], without: Collection[str] = ()) -> str:
+def _dump_fields(record: Any, always: Collection[str], without: Collection[str] = ()) -> str:
     """Return the JSON text of a dataclass. An empty field is left out, unless it is one of ``always``."""
-    fields = {name: getattr(record, name) for name in codec.annotations_of(type(record)) if name not in without}
+    fields = {name: getattr(record, name) for name in codec.annotations_of(record.__class__) if name not in without}
     return _dump({name: fields[name] for name in always}, **fields)
 
 
