@@ -413,7 +413,10 @@ def test_scale_stop_and_start(shop: Shop) -> None:
     shop.up(1, "db: {image: db, volumes: ['data:/data']}")
     shop.ok("scale", "web=3")
     assert len(shop.cluster.running()) == 4
-    assert "writes to shop_data" in shop.refused("scale", "db=2")
+    assert "shared by its replicas, which run on one machine" in shop.ok("scale", "db=2")
+    first, second = (line.split()[1] for line in shop.ok("ps").splitlines() if line.startswith("db-"))
+    assert first == second, "both run on one machine"
+    shop.ok("scale", "db=1")
     shop.ok("stop", "web")
     assert [*shop.cluster.running()] == ["shop-db@1.service"]
     assert [line.split()[2] for line in shop.ok("ps").splitlines()[1:]] == ["running", *["stopped"] * 3]

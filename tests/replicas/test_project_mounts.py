@@ -154,14 +154,15 @@ def check_paths_and_anonymous_volumes(project: Project) -> None:
 
     def up(version: str, end: str = "exec sleep 9999", fails: bool = False) -> None:
         writes = f"echo {version} >>/srv/cache/seen; echo {version} >>/bin/seen; {end}"
-        agent = script(writes, deploy={"mode": "global"}, volumes=["/srv/cache", "/bin", "/var/log:/logs"])
+        on_each = {"replicas": 3, "placement": {"max_replicas_per_node": 1}}
+        agent = script(writes, deploy=on_each, volumes=["/srv/cache", "/bin", "/var/log:/logs"])
         paths = ["/etc/shop-hole:/etc/hole", "/var/log:/logs", "/srv/shop-media:/media:ro"]
         services = {"agent": agent, "hole": script("touch /etc/hole/list; exec sleep 9999", volumes=paths)}
         project.write({"compose.yaml": json.dumps({"services": services})})
         project.flotilla("up", fails=fails)
 
     def read_agents() -> set[tuple[str, ...]]:
-        said = lab.on_all("docker exec shop-agent cat /srv/cache/seen /bin/seen")
+        said = lab.on_all("docker exec $(docker ps -q --filter=name=^shop-agent) cat /srv/cache/seen /bin/seen")
         return {tuple(text.split()) for text in said.values()}
 
     lab = project.lab
