@@ -4,6 +4,8 @@
 """What a deployment would take away, and the edits of every day that take nothing."""
 
 import re
+import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -118,6 +120,16 @@ def write(folder: Path, **files: str) -> Sources:
 BASE, MORE = "services: {web: {image: web}}", "services: {worker: {image: web}, web: {ports: ['8080:80']}}"
 
 
+def test_a_forgotten_file_takes_nothing_away_and_a_renamed_one_is_not_missed(tmp_path: Path) -> None:
+    first = deploy(write(tmp_path / "a/shop", base=BASE, prod=MORE))
+    for folder, files in (("a", {}), ("b", {}), ("a", {"dev": "services: {}"})):
+        sources = write(tmp_path / folder / "shop", base=BASE, **files)
+        assert list_refused(sources, first) == ["service:worker", "route:8080"]
+    assert list_refused(write(tmp_path / "c/shop", base=BASE, live="services: {}"), first) == []
+    old = replace(first, plan=replace(first.plan, release=replace(first.plan.release, origin=None)))
+    assert list_refused(write(tmp_path / "b/shop", base=BASE), old) == []
+
+
 def test_a_file_for_production_may_take_the_place_of_the_usual_override() -> None:
     usual, production = (Origin(("compose.yaml", name)) for name in ("compose.override.yaml", "production.yaml"))
     assert Checkout(production, unread_files=("compose.override.yaml",)).list_lacking(usual) == []
@@ -128,6 +140,29 @@ def test_the_command_misses_what_only_a_playbook_has() -> None:
     earlier, origin = Origin(("compose.yaml",), has_lists=True), Origin(("compose.yaml",))
     assert Checkout(origin, is_command=True).list_lacking(earlier) == ["the lists of a playbook"]
     assert Checkout(origin).list_lacking(earlier) == []
+
+
+def test_another_project_in_a_folder_of_the_same_name_needs_a_name(tmp_path: Path) -> None:
+    first = deploy(write(tmp_path / "wiki/deploy", compose="services: {wiki: {image: wiki}, db: {image: db}}"))
+    blog = write(tmp_path / "blog/deploy", compose="services: {blog: {image: blog}, db: {image: db}}")
+    assert list_refused(blog, first) == ["application:deploy"]
+    assert deploy(blog, first, ["service"]).errors, "--remove-orphans is in many scripts"
+    assert list_refused(replace(blog, name="deploy"), first) == []
+    assert list_refused(write(tmp_path / "ci/deploy", compose="services: {db: {image: 'db:2'}}"), first) == []
+
+
+def test_a_repository_is_known_in_any_folder_and_spelling_and_its_url_is_not_stored(tmp_path: Path) -> None:
+    def check_out(folder: str, url: str, service: str) -> Sources:
+        sources = write(tmp_path / folder / "deploy", compose=f"services: {{{service}: {{image: app}}}}")
+        commit = ["-c", "user.name=a", "-c", "user.email=a@example.org", "commit", "--allow-empty", "-m", folder]
+        for words in (["init"], ["remote", "add", "origin", url], commit):
+            subprocess.run(["git", "-C", tmp_path / folder, *words], check=True, capture_output=True)
+        return sources
+
+    first = deploy(check_out("1", "https://ci:hunter2@git.example/team/wiki.git", "web"))
+    assert not re.search(f"hunter2|git.example|{tmp_path}", first.public_text)
+    assert list_refused(check_out("2", "git@git.example:team/wiki", "renamed"), first) == []
+    assert list_refused(check_out("3", "git@git.example:team/blog", "web"), first) == ["application:deploy"]
 
 
 @pytest.mark.parametrize(
@@ -142,3 +177,13 @@ def test_the_command_misses_what_only_a_playbook_has() -> None:
 )
 def test_all_spellings_of_a_url_are_one(url: str) -> None:
     assert normalize_url(url) == "git.example/team/wiki"
+
+
+def test_a_folder_that_had_files_is_missed_and_an_empty_one_is_meant(tmp_path: Path) -> None:
+    text = "services: {web: {image: web, volumes: ['./dist:/html:ro', './never:/never:ro']}}"
+    built, fresh = (write(tmp_path / name / "shop", compose=text) for name in ("built", "fresh"))
+    write(tmp_path / "built/shop/dist", index="hello")
+    first = deploy(built)
+    assert list_refused(fresh, first) == ["data:dist"]
+    (tmp_path / "fresh/shop/dist").mkdir()
+    assert list_refused(fresh, first) == []

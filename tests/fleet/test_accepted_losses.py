@@ -39,12 +39,13 @@ def test_a_loss_is_accepted_by_its_name_or_at_a_terminal(shop: Shop, monkeypatch
     assert "is not the name of a loss" in shop.refused("rollback", "--accept-loss=8080")
     assert "lose    guard:8080" in shop.ok("rollback", "--accept-loss=guard:8080")
     shop.ok("up")
+    shop.write(1, web="ports: ['8080:80']")
     for answer, status in (("\n", 1), ("y\n", 0)):
         terminal = io.StringIO(answer)
         monkeypatch.setattr(terminal, "isatty", lambda: True, raising=False)
         monkeypatch.setattr(sys, "stdin", terminal)
-        assert "accept the loss" in shop.refused("rollback", "--dry-run")
-        ended, said = shop("rollback")
+        assert "accept the loss" in shop.refused("up", "--dry-run")
+        ended, said = shop("up")
         assert (ended, "Accept the loss of guard:8080? [y/N]" in said) == (status, True)
 
 
@@ -53,6 +54,30 @@ def test_fleetd_refuses_what_a_request_has_not_accepted(shop: Shop) -> None:
     request = {"base": [1, 1], "token": "t", "remove": True, "remove_history": True}
     status, answer = send(shop, "POST", "/applications/shop/releases", request, protocol.OURS)
     assert (status, "accept the loss history:shop" in str(answer), shop.runs(1)) == (422, True, True)
+
+
+def test_services_whose_profile_is_off_stay_as_they_run(shop: Shop) -> None:
+    shop.write(1, f"{WORKER % 1}, cache: {{image: cache}}")
+    shop.ok("up", "--profile=jobs")
+    shop.write(2, f"{WORKER % 2}, mail: {{image: mail, profiles: [jobs], ports: ['25:25']}}")
+    shop.ok("up")
+    assert sorted(shop.cluster.running().values()) == ["web:2", "web:2", "worker:1"]
+    assert (shop.routes(), shop.starts("shop-worker@1.service")) == ([(8080, "shop-worker")], 1)
+    assert "up to date" in shop.ok("up")
+    shop.ok("up", "--remove-orphans")
+    assert (sorted(shop.cluster.running().values()), shop.routes()) == (["web:2", "web:2"], [])
+
+
+def test_a_file_is_missed_after_a_deployment_of_one_service_and_not_once_it_is_merged(shop: Shop) -> None:
+    shop.write(1)
+    (shop.folder / "more.yaml").write_text("services: {worker: {image: worker}}")
+    shop.ok("up", "-f", "compose.yaml", "-f", "more.yaml")
+    shop.write(2)
+    shop.ok("up", "web")
+    assert "as this deployment lacks more.yaml" in shop.refused("up")
+    shop.up(2, "worker: {image: worker}")
+    shop.up(2)
+    assert len(shop.cluster.running()) == 2
 
 
 def test_history_and_certificates_outlive_down_until_its_volumes_go(shop: Shop) -> None:

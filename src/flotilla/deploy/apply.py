@@ -21,6 +21,7 @@ from ..messages.connections import AddressReport
 from ..messages.data_calls import ListBackups
 from ..messages.errors import CtlError
 from ..messages.machine_requests import Image, MachineReport, MachineRequest
+from ..messages.origin import Origin
 from ..messages.releases import DEPLOYING, MONITORING, Clone, ClusterState, ImagePin, ReleaseStatus
 from ..messages.service_names import name_replica, service_name, short_name
 from ..messages.verdict import Finding, time_text
@@ -36,6 +37,7 @@ from .build import Builder
 from .errors import RefusedError
 from .follow import (
     Observer,
+    accept_losses,
     await_standby,
     check_unlocked,
     fetch_plan,
@@ -183,6 +185,13 @@ class _Run:
         self._images = ImageSupply(self._draft, cluster, self._state, reports, image_options, observer.note)
         self._other_changes: list[str] = []
         self._request = options.make_request(self._state)
+        running = {unit.service for unit in self._state.own_units}
+        staying = {name for name in running if not options.policy.removes_orphan(short_name(self._name, name))}
+        clone = self._state.application.clone
+        self._application, self._inactive = application.add_inactive(
+            running if self._only else staying, cluster, clone.source if clone else ""
+        )
+        self._checkout = self._application.describe_checkout(self._state.release.origin)
 
     def run(self) -> Outcome:
         holder = self._state.application.lock_holder
@@ -195,6 +204,7 @@ class _Run:
         deploy, plan = self._plan(*resolved)
         if holder:
             return self._join(holder, plan)
+        self._request = accept_losses(self._request, plan, self._observer)
         if plan.changes and not self._options.dry_run:
             plan = replace(plan, warnings=(*plan.warnings, *self._images.keep(plan.release.images)))
         for warning in self._application.explain_ignored():  # also if nothing changes
@@ -214,7 +224,7 @@ class _Run:
     def _plan(self, pins: dict[str, ImagePin], described: dict[str, Image]) -> tuple[Deploy, ReleasePlan]:
         """Return what to ask of the cluster, and its plan for that. Raises RefusedError."""
         staying = {one.reference: Image("", ports=one.ports, volumes=one.volumes) for one in self._state.release.images}
-        described = {**staying, **described} if self._only else described
+        described = {**staying, **described} if self._only or self._inactive else described
         deployment, warnings = self._application.deployment(self._state, described)
         private = openings.judge_home_paths(deployment, self._state)
         if private.errors:
@@ -223,12 +233,14 @@ class _Run:
         # builds have paths and arguments that only this computer needs
         deploy = Deploy(replace(deployment, builds=()), tuple(pins.values()), self._options.probe_image)
         deploy = replace(deploy, clone=self._options.clone, only=tuple(self._only))
+        deploy = replace(deploy, inactive=tuple(self._inactive), checkout=self._checkout)
         plan = fetch_plan(self._cluster, self._name, replace(self._request, deploy=deploy))
         if plan.reports:
             self._application.check_against(self._state, described, plan.reports)
         conflicts = map(self._application.explain_conflict, plan.conflicts)
         if errors := [*conflicts, *plan.errors, *self._options.check(plan)]:
-            raise RefusedError(errors)
+            losses = plan.list_unaccepted(self._request.policy)
+            raise RefusedError([*errors, *(loss.explain_refusal() for loss in losses)])
         self._other_changes += plan.takeover.lines() if plan.takeover else []
         silent = [
             f"{one.name} did not answer, and may lack images: {one.unreachable}"
@@ -264,8 +276,10 @@ class _Run:
         """Ask for the release and follow it, unless nothing changes and all is well."""
         state, latest, takeover = self._state, self._state.application.latest, plan.takeover
         has_new_files = plan.new_files or plan.release.secrets != state.release.secrets
+        # else the next removal of a service would be refused for a file that is not missed
+        has_fewer_files = (old := state.release.origin) and plan.release.origin != old and self._lacks_files(old)
         is_well = all(unit.up or unit.unplaced for unit in state.own_units) and not state.application.needs_new_verdict
-        if not plan.changes and not has_new_files and is_well:
+        if is_well and not (plan.changes or has_new_files or has_fewer_files):
             if latest and latest.has_failed and not latest.seen:
                 self._cluster.acknowledge(self._name, latest.number)
             active = state.application.active
@@ -280,6 +294,9 @@ class _Run:
         with taking_over(self._cluster, takeover) if takeover else contextlib.nullcontext():
             history, number = submit(self._cluster, self._name, request)
         return follow(self._cluster, history, number, self._observer, self._options.wait)
+
+    def _lacks_files(self, earlier: Origin) -> bool:
+        return bool(self._checkout and not self._only and self._checkout.list_lacking(earlier))
 
     def _check_backups(self, deployment: Deployment, plan: ReleasePlan) -> None:
         """Have the machines of the data open a repository whose settings are new. Raises RefusedError."""

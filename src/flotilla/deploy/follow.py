@@ -85,9 +85,6 @@ def fetch_plan(cluster: Cluster, application: str, request: ReleaseRequest) -> R
         limit = f"{size // 2**20} MiB when they are sent, and {REQUEST_MAX // 2**20} are allowed"
         raise RefusedError([f"the files of {application} take {limit}: put the large ones into an image or a volume"])
     plan = cluster.plan(application, body, ReleasePlan)
-    if request.deploy:
-        losses = (loss.explain_refusal() for loss in plan.list_unaccepted(request.policy))
-        plan = replace(plan, errors=(*plan.errors, *losses), losses=tuple(filter(request.policy.accepts, plan.losses)))
     return replace(plan, reports=tuple(map(decode_results, plan.reports)))
 
 

@@ -15,6 +15,7 @@
 * ``volume/``: where data are. ``found/``: data without such a record. ``snapshot/``: snapshots and standby copies.
   ``protection/``: an application's backups and verifications.
 * ``promisers/``: the standby machines on whose promises a machine's units run on without etcd.
+* ``removed/``: the history of an application after ``down``. Its releases keep their keys.
 * ``access``: hashes of access keys, grants and limits. ``cluster``: the id by which backups know their cluster.
 """
 
@@ -129,6 +130,9 @@ class Keys:
 
     def application(self, name: str) -> str:
         return f"{self.prefix}application/{name}"
+
+    def removed(self, name: str = "") -> str:
+        return f"{self.prefix}removed/{name}"
 
     def release(self, application: str, number: int = 0) -> str:
         """The key of one release; without a number, the prefix of all releases of the application."""

@@ -41,7 +41,7 @@ async def clear(
     if keeps_history:
         await store.prune(name)
         left = history.with_removal(application, status, int(time.time()))
-        return [empty, e.op_put(keys.all("removed") + name, encode_record(left))]
+        return [empty, e.op_put(keys.removed(name), encode_record(left))]
     earlier = (keys.release(name, other.number) for other in application.releases if other.number != status.number)
     await write([empty, *map(e.op_delete, earlier)])
     await store.prune(name, certificates=True)

@@ -120,17 +120,17 @@ class ReleaseStore:
     async def _add_past(self, state: ClusterState) -> ClusterState:
         """Return the state of an application of which nothing runs, with what ``down`` has left of it."""
         name, removed = state.application.name, None
-        if not state.application.releases and (kv := await self.etcd.get(self.keys.all("removed") + name)):
+        if not state.application.releases and (kv := await self.etcd.get(self.keys.removed(name))):
             removed = replace(decode_record(Application, kv.key, kv.value), revision=kv.mod)
         last = (removed or state.application).last_run
         return replace(state, removed=removed, last_release=await self.release(name, last.number) if last else None)
 
     async def forget_expired(self, guard: e.Json) -> None:
         """Remove the histories of removed applications that are no longer kept, with their releases and files."""
-        kvs = (await self.etcd.prefix(self.keys.all("removed"))).kvs
+        kvs = (await self.etcd.prefix(self.keys.removed())).kvs
         removed = (replace(decode_record(Application, kv.key, kv.value), revision=kv.mod) for kv in kvs)
         for expired in history.list_expired(removed, time.time()):
-            key, releases = self.keys.all("removed") + expired.name, self.keys.release(expired.name)
+            key, releases = self.keys.removed(expired.name), self.keys.release(expired.name)
             guards = [guard, e.if_mod(key, expired.revision)]  # a new release removes that key
             # The history goes last: a next leader would find the files by it.
             if (await self.etcd.txn(guards, [e.op_delete(releases, e.prefix_end(releases))])).succeeded:
@@ -219,8 +219,8 @@ class ReleaseStore:
         guards = [e.if_unchanged_since(self.keys.all(kind), view.revision) for kind in ("release", "network")]
         guards += conditions
         if removed:
-            writes.append(e.op_delete(self.keys.all("removed") + application.name))
-            guards.append(e.if_mod(self.keys.all("removed") + application.name, removed.revision))
+            writes.append(e.op_delete(self.keys.removed(application.name)))
+            guards.append(e.if_mod(self.keys.removed(application.name), removed.revision))
         for volume in volumes[:_VOLUMES_AT_ONCE]:
             key = self.keys.volume(*volume.key)
             writes.append(e.op_put(key, encode_record(merge_record(records.volumes.get(volume.key), volume))))
