@@ -246,7 +246,7 @@ KEYS: dict[str, Key] = {
     "services.*.pre_stop": _HOOK,
     "services.*.privileged": _option("--privileged"),
     "services.*.profiles": Key(
-        "docker compose resolves it; `COMPOSE_PROFILES` says which count, and `up` removes the others"
+        "docker compose resolves it; `COMPOSE_PROFILES` says which count, and the others stay as they run"
     ),
     "services.*.provider": _refused("run the provided resource as a service"),
     "services.*.pull_policy": Key(
