@@ -279,7 +279,7 @@ KEYS: dict[str, Key] = {
     "services.*.uts": _option("--uts"),
     "services.*.volumes": Key("see [volumes and files](#volumes-and-files)"),
     "services.*.volumes.bind.create_host_path": Key(
-        "`false` refuses a `./path` that is not there. A `/path` is made on a machine that lacks it, and `false` warns"
+        "`false` refuses a `./path` that is not there, and keeps the service on the machines that have a `/path`"
     ),
     "services.*.volumes.bind.recursive": _refused("remove it"),
     "services.*.volumes.consistency": Key("no effect"),
