@@ -96,7 +96,7 @@ def test_a_move_takes_snapshots_and_leaves_a_standby_behind(shop: Shop, second: 
     assert (runs_on(shop), status(shop).standby.host) == (second, "core-a")
     assert not [task for task in shop.cluster.tasks if task[1] in ("serve", "receive")]
     write(shop, "{}")
-    shop.ok("up", "--monitor=0")
+    shop.ok("up", "--monitor=0", "--accept-loss=protection:standby")
     dropped = {(letter, "drop-snapshots", False) for letter in ("a", second)}
     wait("no snapshots", SECONDS, lambda: dropped <= set(shop.cluster.tasks), pause=0.05)
 
