@@ -16,7 +16,18 @@ from ._variables import LOADER
 def read_options(action: t.Any) -> dict[str, t.Any]:
     """Return the argument spec that an action's module documents, without the options of its fragments."""
     module = importlib.import_module(type(action).__module__.replace(".plugins.action.", ".plugins.modules."))
-    return dict(yaml.load(module.DOCUMENTATION.replace("suboptions:", "options:"), Loader=LOADER)["options"])
+    return _to_spec(yaml.load(module.DOCUMENTATION, Loader=LOADER)["options"])
+
+
+def _to_spec(documented: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
+    """Return documented options as an argument spec, which has no ``suboptions`` and no descriptions of choices."""
+    spec = {name: dict(option) for name, option in documented.items()}
+    for option in spec.values():
+        if "choices" in option:
+            option["choices"] = list(option["choices"])
+        if "suboptions" in option:
+            option["options"] = _to_spec(option.pop("suboptions"))
+    return spec
 
 
 def read_arguments(action: t.Any, options: t.Mapping[str, t.Any] | None = None) -> dict[str, t.Any]:

@@ -16,6 +16,7 @@ from ansible_collections.flotilla.cluster.plugins.action import (
     access,
     application_secret,
     deploy,
+    molecule_cluster,
     restart,
     rollback,
     scale,
@@ -36,6 +37,15 @@ def test_an_action_takes_the_options_that_its_module_documents():
     (error,) = ArgumentSpecValidator(options).validate({"keys": keys}).error_messages
     assert "view, deploy, admin" in error
     assert options["keys"]["options"]["role"]["choices"] == list(ROLES)
+
+
+def test_choices_may_have_descriptions():
+    validator = ArgumentSpecValidator(
+        read_options(molecule_cluster.ActionModule.__new__(molecule_cluster.ActionModule))
+    )
+    assert not validator.validate({"step": "destroy"}).error_messages
+    (error,) = validator.validate({"step": "converge"}).error_messages
+    assert "create, prepare, check, destroy" in error
 
 
 def test_a_task_waits_as_long_as_the_command():
