@@ -244,3 +244,24 @@ def test_a_drain_waits_for_a_backup_and_its_pause(saved: Shop, held) -> None:
         assert (SERVE in cluster.tasks, list_rows(saved)["shop_data"]["error"]) == (False, "")
     assert (read_record(saved).get_error("backup"), len(cluster.backups)) == ("", 2)
     wait("the move", SECONDS, lambda: list_places(saved) != ["core-a"] and not list_down(saved))
+
+
+def test_a_move_says_that_it_waits_for_a_backup(saved: Shop) -> None:
+    assert "backup" not in saved.ok("volume", "move", "--dry-run", "shop_data")
+    with holding(saved, "backup", SAVE):
+        saved.cluster.call(lambda: asyncio.get_running_loop().call_later(20, saved.cluster.held.clear))
+        assert "The move waits for the end of a backup" in saved.ok("volume", "move", "shop_data")
+
+
+@pytest.mark.parametrize("held", [FREEZE, SAVE])
+def test_data_with_a_standby_move_at_once_and_their_backup_begins_anew(saved: Shop, held) -> None:
+    """A move that waited would keep the standby from its copies, also from the last one at a shutdown."""
+    cluster = saved.cluster
+    deploy(saved, db={"standby": "1m"})
+    cluster.unpooled, before = {"shop_data"}, len(cluster.backups)
+    with holding(saved, "backup", held):
+        cluster.run(cluster.api.volumes.switch_over("a" * 32))
+        cluster.run(cluster.api.volumes.hand_over("a" * 32))
+        assert ("a", "send-snapshot", True) in cluster.tasks
+    assert (read_record(saved).get_error("backup"), len(cluster.backups), list_down(saved)) == ("", before + 1, set())
+    assert cluster.backups[-1].volumes[0].machine != "a" * 32

@@ -375,6 +375,7 @@ class MovePlan:
     target: str = ""
     host: str = ""
     by_snapshots: bool = False
+    awaits_backup: bool = False
 
     @property
     def longest_pause(self) -> int:

@@ -125,6 +125,8 @@ def inspect_command(context: Context) -> int:
 def _tell_plan(plan: MovePlan, status: VolumeStatus) -> None:
     for one in plan.volumes:
         tell(f"move  {one.name}  {size_text(one.size)}  {status.host} -> {plan.host}")
+    if plan.awaits_backup:
+        tell("The move waits for the end of a backup that has begun.")
     users = name_replicas(status.volume.application, plan.units)
     if plan.units and plan.by_snapshots:
         tell(f"{users} will stop for the last snapshot: for 2 to 4 s beside the restart.")

@@ -34,7 +34,7 @@ from ...messages.volume_calls import (
     ServeVolumes,
 )
 from ...messages.volumes import Marker, MoveKind, MovePhase, MoveState, StoredSnapshot, Volume, covers, outermost
-from ..leader.conflicts import judge_copy
+from ..leader.conflicts import awaits_backup
 from .migrations import list_undone
 from .users import Protected, Users
 from .volume_store import aborted, moved, write_records
@@ -76,7 +76,7 @@ class Move:
     async def _move(self) -> None:
         if self._state.phase is MovePhase.PREPARING:
             units = Users(self._leader.records).of(self._group())
-            await self._watching(self._worker.wait_until(lambda: self._may_copy(units)))
+            await self._watching(self._worker.wait_until(lambda: not awaits_backup(self._leader.records, units)))
             sizes = {one.name: one.size for one in await self._catch_up()}
             if await self._run_before_move():
                 await self._catch_up()
@@ -93,10 +93,6 @@ class Move:
         last = [one for one in stored if group and one.machine in (self._source, self._target) and one.is_of(group)]
         turned = [replace(one, source=self._target, generations=next_generations, obstacle="") for one in last]
         await self._write(lambda group: moved(group, keeps_copy=not turned), remove=True, snapshots=turned)
-
-    def _may_copy(self, units: Sequence[str]) -> bool:
-        records = self._leader.records
-        return not judge_copy(records, (name for name in units if name in records.units)).obstacle
 
     async def _catch_up(self) -> Sequence[ServedVolume]:
         """Copy while the units run, for as long as that makes the last copy much shorter."""

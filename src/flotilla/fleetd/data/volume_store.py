@@ -37,7 +37,7 @@ from ...messages.volumes import (
 )
 from ...store.keys import Keys
 from ...store.model import encode_record
-from ..leader.conflicts import Activity, judge, judge_move
+from ..leader.conflicts import Activity, awaits_backup, judge, judge_move
 from ..leader.promises import explain_silence, list_promisers
 from ..leader.records import ClusterRecords
 from . import inventory
@@ -233,14 +233,16 @@ class VolumeStore:
             users, volume = Users(records), _known(records, request.machine, request.name)
             if (move := volume.move) and request.target in ("", move.target):
                 group = tuple(one for one in records.volumes.values() if one.is_in_move(move.token))
-                return MovePlan(group, users.of(group), move.target, records.host_name(move.target))
+                plan = MovePlan(group, users.of(group), move.target, records.host_name(move.target))
+                break
             kind = MoveKind.DRAIN if volume.fails_drain and volume.machine in records.draining else MoveKind.REQUESTED
             plan = users.plan_move(volume, request.target, kind)
             if request.dry_run:
-                return plan
+                break
             revision, plan = await begin_move(self._etcd, records, plan, kind)
             if revision:
-                return plan
+                break
+        return replace(plan, awaits_backup=awaits_backup(records, plan.units))
 
     async def cancel(self, machine: str, name: str) -> None:
         """End a volume's move, if it has one. Its units start again where they were."""

@@ -221,9 +221,14 @@ def judge_move(records: ClusterRecords, kind: MoveKind, volumes: Collection[Volu
     return judge(records, _OF_MOVES[kind], _list_applications(records, units), volumes)
 
 
-def judge_copy(records: ClusterRecords, units: Iterable[str]) -> Clearance:
-    """Return whether the leader may carry out a recorded move of the units with these names."""
-    return judge(records, Activity.COPY, _list_applications(records, units))
+def awaits_backup(records: ClusterRecords, units: Iterable[str]) -> bool:
+    """Return whether a move of the units with these names is carried out only after a backup.
+
+    Data with a standby do not wait: once a move is recorded they get no other copy, not even at a shutdown.
+    """
+    names = [name for name in units if name in records.units]
+    has_standby = any(records.units[name].needs.standby for name in names)
+    return not has_standby and bool(judge(records, Activity.COPY, _list_applications(records, names)).obstacle)
 
 
 def judge_operation(records: ClusterRecords, operation: Operation) -> Clearance:

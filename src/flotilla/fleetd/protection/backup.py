@@ -282,7 +282,11 @@ async def make_backup(run: Run) -> None:
     except WorkError:
         await _resume(run)
         await _discard_copies(run, calls)
-        raise
+        if not _find_move(run, _list_volumes(calls)):
+            raise
+        await run.note(is_saving=False)  # it takes its turn again, after a move that could not wait
+        await make_backup(run)
+        return
     keep_from = compute_keep_from(run.record, settings.keep_seconds or 0, backup.time)
     backup = replace(backup, cluster=cluster, host=run.records.host_name(min(calls)))
     backup, lack = await _save_release(run, min(calls), backup, file)
