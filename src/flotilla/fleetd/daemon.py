@@ -9,7 +9,6 @@ import argparse
 import asyncio
 import contextlib
 import gc
-import grp
 import json
 import logging
 import os
@@ -44,10 +43,9 @@ from .access.expiry import KeyUses
 from .agent.agent import Agent
 from .agent.job_runs import JobRuns
 from .agent.promises import Giver, Holder
-from .api.access import NO_TLS
-from .api.app import make_app, make_runner
-from .api.connections import TlsSite
+from .api.app import make_app
 from .api.registry import Registry
+from .api.sockets import serve
 from .api.this_machine import ThisMachine
 from .cluster.cluster_guard import ClusterGuard, accept
 from .cluster.remote_exec import Executor
@@ -73,26 +71,22 @@ from .releases.status_mask import StatusMask
 from .releases.store import ReleaseStore
 from .streams.peers import Identity, Peers
 from .streams.server import StreamServer
+from .tls import Certificates
 
 log = logging.getLogger(__name__)
 
 DRAIN_SECONDS = 240.0
 WATCHDOG_LEAST = 3.0  # seconds for which fleetd may not answer systemd, at the least; else what its lease lasts
-FIRST_PASSED_FD = 3
 NO_SYSTEMD = {SYSTEMD: "has lost its connection to systemd: reboot it"}
-
-
-class StartError(ConfigError):
-    """fleetd cannot start; the text says why and what to do."""
 
 
 def read_machine_id(path: Path = Path("/etc/machine-id")) -> str:
     try:
         text = path.read_text(encoding="ascii").strip()
     except (OSError, UnicodeDecodeError) as exc:
-        raise StartError(f"cannot read {path}: {exc}") from None
+        raise ConfigError(f"cannot read {path}: {exc}") from None
     if not re.fullmatch(r"[0-9a-f]{32}", text) or set(text) == {"0"}:
-        raise StartError(f"{path} holds {text!r}, not 32 hexadecimal digits: run systemd-machine-id-setup")
+        raise ConfigError(f"{path} holds {text!r}, not 32 hexadecimal digits: run systemd-machine-id-setup")
     return text
 
 
@@ -104,48 +98,6 @@ def default_address() -> str:
             return str(probe.getsockname()[0])
         except OSError:
             return ""
-
-
-class Certificates:
-    """What fleetd shows and trusts, each context with the files that it was made of."""
-
-    def __init__(self, config: Config) -> None:
-        self.etcd = client_tls(config)
-        self.listen = server_tls(config) if config.listen else None
-        pairs = ((config.etcd_certfile, config.etcd_keyfile), (config.listen_certfile, config.listen_keyfile))
-        self._shown = [
-            (one, pair) for one, pair in zip((self.etcd, self.listen), pairs, strict=True) if one and pair[0]
-        ]
-        self._authorities = [Path(name) for name in (config.etcd_cafile, config.listen_cafile) if name]
-        self._trusted = self._read()
-
-    def _read(self) -> list[bytes]:
-        return [path.read_bytes() for path in self._authorities if path.exists()]
-
-    def renew(self) -> bool:
-        """Show the certificates of now in new connections. False when authorities have changed, which a context keeps.
-
-        Raises OSError for files that cannot be used.
-        """
-        if self._read() != self._trusted:
-            return False
-        for context, pair in self._shown:
-            context.load_cert_chain(*pair)
-        return True
-
-
-def client_tls(config: Config) -> ssl.SSLContext | None:
-    if not any(url.startswith("https:") for url in config.etcd_servers):
-        return None
-    try:
-        context = ssl.create_default_context(cafile=config.etcd_cafile or None)
-        if config.etcd_certfile:
-            context.load_cert_chain(config.etcd_certfile, config.etcd_keyfile)
-    except (OSError, ssl.SSLError) as exc:
-        files = f"{config.etcd_cafile}, {config.etcd_certfile}, {config.etcd_keyfile}"
-        raise StartError(f"cannot use the TLS files for etcd ({files}): {exc}") from None
-    context.minimum_version = ssl.TLSVersion.TLSv1_2
-    return context
 
 
 def api_clients(config: Config, tls: ssl.SSLContext | None) -> Callable[[Sequence[str]], e.Etcd]:
@@ -160,19 +112,6 @@ def api_clients(config: Config, tls: ssl.SSLContext | None) -> Callable[[Sequenc
     return connect
 
 
-def server_tls(config: Config) -> ssl.SSLContext:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.verify_mode = ssl.CERT_OPTIONAL  # a client with an access key has no certificate
-    try:
-        context.load_cert_chain(config.listen_certfile, config.listen_keyfile)
-        context.load_verify_locations(config.listen_cafile)
-    except (OSError, ssl.SSLError) as exc:
-        files = f"{config.listen_cafile}, {config.listen_certfile}, {config.listen_keyfile}"
-        raise StartError(f"cannot use the TLS files for listen ({files}): {exc}") from None
-    return context
-
-
 def name_api_address(config: Config, address: str) -> str:
     """Return ``HOST:PORT`` at which clients reach the API of the machine with this address; "" if it is closed."""
     if not config.listen:
@@ -185,19 +124,6 @@ def check(config: Config) -> None:
     """Raise what a fleetd that starts with these settings would raise because of a file that they name."""
     logins(config)
     Certificates(config)
-
-
-def passed_sockets() -> list[socket.socket]:
-    """The sockets that systemd hands over (fleet.socket)."""
-    if os.environ.pop("LISTEN_PID", "") != str(os.getpid()):
-        return []
-    count = int(os.environ.pop("LISTEN_FDS", "0"))
-    os.environ.pop("LISTEN_FDNAMES", None)
-    sockets = [socket.socket(fileno=FIRST_PASSED_FD + index) for index in range(count)]
-    for item in sockets:
-        item.setblocking(False)
-        os.set_inheritable(item.fileno(), False)
-    return sockets
 
 
 def read_own_cgroup() -> str:
@@ -435,7 +361,7 @@ class Daemon:
         try:
             check(load(self.path)[0])
             if os.environ.get("SYSTEMD_EXEC_PID") != str(os.getpid()):
-                raise StartError("systemd did not start this fleetd and cannot restart it")
+                raise ConfigError("systemd did not start this fleetd and cannot restart it")
             await self.systemd.restart(own_unit(read_own_cgroup()))
         except (ConfigError, OSError, SystemdError) as exc:
             log.error("cannot reload, going on as before: %s", exc)
@@ -485,35 +411,7 @@ class Daemon:
             here=ThisMachine(self.job_runs, self.notifier),
             authority=self.config.listen_cafile,
         )
-        runner = make_runner(app)
-        await runner.setup()
-        sockets = passed_sockets()
-        for item in sockets:
-            if item.family != socket.AF_UNIX:
-                log.warning("systemd handed over %s: %s", item.getsockname(), NO_TLS)
-            await web.SockSite(runner, item).start()
-        if not sockets:
-            await web.SockSite(runner, self._own_socket()).start()
-        if self.config.listen and self.certificates.listen:
-            await TlsSite(runner, *self.config.listen, self.certificates.listen).start()
-        return runner
-
-    def _own_socket(self) -> socket.socket:
-        """The API's socket when systemd hands none over: 0660, group fleet where there is one."""
-        path = Path(self.config.socket)
-        with contextlib.suppress(FileNotFoundError):  # the first start has none
-            path.unlink()
-        item = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
-        old = os.umask(0o117)
-        try:
-            item.bind(str(path))
-        except OSError as exc:
-            raise StartError(f"cannot listen on {path}: {exc}") from None
-        finally:
-            os.umask(old)
-        with contextlib.suppress(KeyError, PermissionError):  # then only root may use it
-            os.chown(path, -1, grp.getgrnam("fleet").gr_gid)
-        return item
+        return await serve(app, self.config, self.certificates.listen)
 
     async def _fence_later(self) -> None:
         """Have systemd fence when the lease ends, if units run on promises."""
