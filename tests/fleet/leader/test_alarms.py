@@ -59,12 +59,12 @@ class Cluster:
         self.is_full = False
         self.problems: list[notices.Notice] = []
 
-    def run_command(self, host: str, text: str) -> bool:
+    async def run_command(self, host: str, text: str) -> bool:
         self.calls += 1
         if host in self.broken:
             return False
         self.lines += text.splitlines()
-        alarms.time.sleep(self.seconds)
+        await asyncio.sleep(self.seconds)
         return True
 
     async def send_heartbeat(self, _host: str) -> str:

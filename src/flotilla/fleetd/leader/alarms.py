@@ -10,7 +10,6 @@ import base64
 import json
 import logging
 import secrets
-import subprocess
 import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -21,6 +20,7 @@ from ... import etcd as e
 from ...common import codec
 from ...runtime.clock import now
 from ...runtime.state_files import StateFiles
+from ..streams.processes import start_process
 from . import notice_list, outbox
 from .notices import ETCD_FULL, Notice, describe_stall
 
@@ -52,22 +52,18 @@ def command_line(path: str, text: str) -> list[str]:
     ]
 
 
-def run_command(path: str, text: str) -> bool:
-    """Return whether the command has taken the text. It blocks."""
+async def run_command(path: str, text: str) -> bool:
+    """Return whether the command has taken the text."""
     try:
-        done = subprocess.run(
-            command_line(path, text),
-            capture_output=True,
-            timeout=COMMAND_SECONDS + 30,
-            check=False,  # the caller counts a failure, and tries again
-            text=True,
-        )
-    except (OSError, subprocess.TimeoutExpired) as exc:
-        log.warning("cannot run the command in %s: %s", path, exc)
+        # Not in a thread: fleetd could not end before that, and a restart of a minute costs the machine its lease.
+        async with asyncio.timeout(COMMAND_SECONDS + 30), start_process(command_line(path, text)) as process:
+            said, status = await process.errors.read(), await process.wait()
+    except OSError as error:
+        log.warning("cannot run the command in %s: %s", path, str(error) or "systemd-run does not end")
         return False
-    if done.returncode:
-        log.warning("the command in %s ended with %d: %s", path, done.returncode, done.stderr.strip())
-    return done.returncode == 0
+    if status:
+        log.warning("the command in %s ended with %d: %s", path, status, said.decode(errors="replace").strip())
+    return status == 0
 
 
 async def send_heartbeat(path: str) -> str:
@@ -171,7 +167,7 @@ class Sender:
     async def _send(self) -> None:
         while self.outbox.messages:
             text, messages = outbox.choose_call(self.outbox, time.time(), self.failures)
-            if not await asyncio.to_thread(run_command, self.command, text):
+            if not await run_command(self.command, text):
                 self.failures += 1
                 self._failed_at, self._failed_keys = now(), set(map(_identify, self.outbox.messages))
                 return

@@ -133,7 +133,7 @@ class Notifier:
         """Run the command and send the heartbeat, as far as they are set. Returns for each why it has failed, or ""."""
         results, name = {}, self._presence.machine.name
         if command := self._sender.command:
-            has_run = await asyncio.to_thread(alarms.run_command, command, f"test: alarms from {name} arrive here")
+            has_run = await alarms.run_command(command, f"test: alarms from {name} arrive here")
             results["command"] = "" if has_run else f"it has failed; 'journalctl -t fleet-notify' on {name} tells why"
         if self._heartbeat:
             results["heartbeat"] = await alarms.send_heartbeat(self._heartbeat)

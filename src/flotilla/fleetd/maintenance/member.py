@@ -15,6 +15,7 @@ from pathlib import Path
 from ... import etcd as e
 from ...common.config import Config
 from ...runtime.state_files import StateFiles
+from ...runtime.tasks import run_until_first
 from ...store.keys import Keys
 from ...store.model import Machine, encode_machine
 from ..host.systemd import Systemd
@@ -89,13 +90,13 @@ async def run(config: Config, member: Machine, members: Members, renew: Callable
             except (e.EtcdError, OSError) as exc:
                 log.warning("cannot report this member's status: %s", exc)
 
-    tasks = [asyncio.create_task(job) for job in (health.run(), rebooter.run(), keep_telling())]
+    jobs = [health.run(), rebooter.run(), keep_telling()]
     if config.notify_command:
         sender = Sender(config.notify_command, member.name, state_files.open_lasting("alarms"), is_member=True)
-        watch = _watch_etcd(client, keys, member.id, sender, lambda texts: warnings.update(alarms=texts))
-        tasks.append(asyncio.create_task(watch))
+        jobs.append(_watch_etcd(client, keys, member.id, sender, lambda texts: warnings.update(alarms=texts)))
     if updates:
-        tasks.append(asyncio.create_task(updates.run(lambda texts: warnings.update(update=texts))))
-    done, _pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-    await client.close()
-    done.pop().result()
+        jobs.append(updates.run(lambda texts: warnings.update(update=texts)))
+    try:
+        await run_until_first(*jobs)
+    finally:
+        await client.close()
