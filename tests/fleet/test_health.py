@@ -22,6 +22,7 @@ from flotilla.etcd import Status, Unreachable
 from flotilla.fleetd.maintenance import health
 from flotilla.runtime.certificate import read_certificate
 from flotilla.runtime.metrics import Metrics
+from flotilla.runtime.state_files import StateFiles
 from flotilla.store.model import decode_machine, encode_machine
 
 GIB = 2**30
@@ -155,16 +156,18 @@ async def test_a_container_that_stays_unhealthy_is_told(tmp_path: Path, monkeypa
         if changes:
             changes.pop(0)()
 
-    watching = asyncio.create_task(health.watch_replicas(tell, tuple))
+    watching = asyncio.create_task(health.watch_replicas(tell, tuple, StateFiles(tmp_path)))
     assert [await told.get() for _ in range(3)] == [(), ("the container of db@1.service is unhealthy",), ()]
     watching.cancel()
 
 
-async def test_a_replica_that_stays_unhealthy_needs_no_file(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_replica_that_stays_unhealthy_needs_no_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(health, "REPLICA_SECONDS", 0)
     told: asyncio.Queue[tuple[str, ...]] = asyncio.Queue()
     looks = iter([["db@1.service", "web@1.service"], ["db@1.service"]])
-    watching = asyncio.create_task(health.watch_replicas(told.put_nowait, lambda: next(looks, [])))
+    watching = asyncio.create_task(
+        health.watch_replicas(told.put_nowait, lambda: next(looks, []), StateFiles(tmp_path))
+    )
     first, (second,), third = [await told.get() for _look in range(3)]
     watching.cancel()
     assert first == third == ()

@@ -25,6 +25,7 @@ from flotilla.fleetd.maintenance.os_updates import OsUpdates
 from flotilla.fleetd.maintenance.reboot import LOCK, OWN_DRAIN, Members, Rebooter, Situation, next_step
 from flotilla.messages.volumes import MoveKind, MoveState, Volume
 from flotilla.runtime.state_files import StateFiles
+from flotilla.runtime.tasks import wait_at_most
 from flotilla.store.keys import Keys
 from flotilla.store.model import Machine, encode_record
 
@@ -166,6 +167,25 @@ async def test_one_machine_after_the_other(rig: RebootRig) -> None:
     assert (rig.value(rig.keys.drain("a")), rig.value(LOCK)) == ("", "")
     reboot.REQUEST.touch()
     assert await rig.steps("b", 3) == ["lock", "drain", "reboot"]
+
+
+async def test_the_warning_of_a_reboot_that_waits_outlasts_a_restart(
+    rig: RebootRig, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def restart() -> tuple[str, ...]:
+        rig.told = ()
+        await wait_at_most(0.05, rig.machine("a").run())
+        return rig.told
+
+    rig.ill = True
+    with monkeypatch.context() as impatient:
+        impatient.setattr(reboot, "TOLD_AFTER", 0)
+        (warning,) = await restart()
+    assert await restart() == (warning,)
+    reboot.REQUEST.unlink()
+    assert await restart() == ()
+    reboot.REQUEST.touch()
+    assert await restart() == ()
 
 
 async def test_an_operators_drain_stays(rig: RebootRig) -> None:

@@ -307,7 +307,11 @@ class Daemon:
             *self.agent.jobs(),
             self.services.run(),
             self.health.run(),
-            watch_replicas(lambda warnings: self.presence.tell_warnings(warnings, "replicas"), lambda: self._unhealthy),
+            watch_replicas(
+                lambda warnings: self.presence.tell_warnings(warnings, "replicas"),
+                lambda: self._unhealthy,
+                self.state_files,
+            ),
             supervisor_client.follow_health(self._on_health),
             self.notifier.follow(),
             self.notifier.run(),

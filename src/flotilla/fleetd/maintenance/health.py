@@ -23,6 +23,7 @@ from ...common.etcd_versions import floor_warning
 from ...common.limits import SERVED, Certificate, Limits, certificate_findings, disk_findings, quota_findings, read_disk
 from ...common.unit.records import UNHEALTHY
 from ...runtime.certificate import read_certificate
+from ...runtime.state_files import StateFiles
 from .reboot import REQUEST
 from .upgrade_turn import held_warnings
 
@@ -76,12 +77,18 @@ def _warnings_of_units() -> Iterator[str]:
             yield from Path(path).read_text("utf-8", "replace").splitlines()
 
 
-async def watch_replicas(tell: Callable[[tuple[str, ...]], None], list_unhealthy: Callable[[], Iterable[str]]) -> None:
+async def watch_replicas(
+    tell: Callable[[tuple[str, ...]], None], list_unhealthy: Callable[[], Iterable[str]], state_files: StateFiles
+) -> None:
     """Warn of containers that stay unhealthy, and of what units that are up have written to their file ``warning``.
 
     :param list_unhealthy: returns the units that the supervisor calls unhealthy
+    :param state_files: keep the last look, as a warning that is absent after a restart would be sent as over
     """
-    before: set[str] = set()
+    last = state_files.read("replica-warnings")
+    before = set(last.get("unhealthy", ()))
+    if last:
+        tell(tuple(last.get("warnings", ())))
     while True:
         await asyncio.sleep(REPLICA_SECONDS)
         # the supervisor does not know the containers of hand-written units, for which "fleetctl announce" leaves files
@@ -92,7 +99,9 @@ async def watch_replicas(tell: Callable[[tuple[str, ...]], None], list_unhealthy
             f" 'fleetctl restart {unit}' restarts it"
             for unit in sorted(units & before)
         )
-        tell((*unhealthy, *_warnings_of_units()))
+        warnings = (*unhealthy, *_warnings_of_units())
+        state_files.keep("replica-warnings", {"unhealthy": sorted(units), "warnings": warnings})
+        tell(warnings)
         before = units
 
 

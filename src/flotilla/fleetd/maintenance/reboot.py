@@ -40,6 +40,7 @@ REST_SECONDS = 120.0  # between two looks while this machine has no reason to re
 WAIT_SECONDS = 15.0  # while it waits for others
 STEP_SECONDS = 2.0  # while it has the lock
 TOLD_AFTER = 900.0  # how long a reboot may be put off until people are told
+_WAITING = "reboot-waits"  # the state file with that warning
 REMEMBERED = 86400.0  # how long a machine that has gone keeps the others from rebooting
 
 Step = Literal["rest", "wait", "lock", "drain", "reboot", "release"]
@@ -155,6 +156,9 @@ class Rebooter:
 
     async def run(self) -> None:
         step: Step = "wait"
+        # a warning that is absent after a restart would be sent as over
+        if self.window and (warning := self.state_files.read(_WAITING).get("warning")):
+            self.tell((warning,))
         while self.window or self.updates or step != "rest":
             step = "wait"
             try:
@@ -276,11 +280,14 @@ class Rebooter:
         if step == "wait":
             self._waits_since = self._waits_since or now()
             if now() - self._waits_since >= TOLD_AFTER:
-                self.tell((f"this machine asks for a reboot, which waits: {reason}",))
+                warning = f"this machine asks for a reboot, which waits: {reason}"
+                self.state_files.keep(_WAITING, {"warning": warning})
+                self.tell((warning,))
         elif self.updates and self.updates.has_failed:
             self.tell(("Zincati does not reboot although it may: see 'journalctl -u zincati', then restart it",))
         elif self.updates and not self.window and self._is_requested():
             self.tell(("an update of the system waits for a reboot: set fleet_reboot_window",))
         elif step != "rest" or not self._is_requested():
             self._waits_since = 0.0
+            self.state_files.remove(_WAITING)
             self.tell(())
