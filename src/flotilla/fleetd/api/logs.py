@@ -25,7 +25,7 @@ from ...plan.secrets import Mask
 from ...store.files import FileError
 from ..releases.secrets import SecretStore
 from ..streams.journal import GREP_SECONDS, LogSource, ReadLogs
-from ..streams.logs import PART, Gatherer, Part, add_to_tails, merge
+from ..streams.logs import Gatherer, Part, add_to_tails, check_held, measure_long, split_tails
 from ..streams.search import Search, start_search
 from .access import Role
 from .answers import ApiError
@@ -113,11 +113,12 @@ async def _read_past(
             part = await visible.apply(whole)
             if count and not isinstance(part, str):
                 add_to_tails(tails, reversed(part), count)
+                if measure_long(part):
+                    check_held(sum(map(measure_long, tails.values())))
             else:
                 yield part
-    lines = merge(tails.values())
-    for start in range(0, len(lines), PART):
-        yield lines[start : start + PART]
+    for part in split_tails(tails):
+        yield part
 
 
 class Logs:
@@ -152,7 +153,7 @@ class Logs:
         async with AsyncExitStack() as stack:
             try:
                 if is_searched_here:
-                    search = start_search(query.grep, 0 if query.follow else GREP_SECONDS)
+                    search = start_search(query.grep, GREP_SECONDS, query.follow)
                     visible.search = await stack.enter_async_context(search)
             except OSError as error:
                 raise ApiError(400, str(error)) from None

@@ -10,7 +10,7 @@ import heapq
 import json
 import time
 from bisect import bisect_right
-from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from operator import itemgetter
@@ -21,13 +21,16 @@ from ...messages.logs import Line
 from ...runtime.link import GoneError, Link, MachineCall, Open
 from ...runtime.tasks import cancel_and_wait
 from .journal import ReadLogs
+from .long_lines import PIECE_BYTES
 
 #: Seconds for which a followed line waits for older ones of other machines.
 HOLD = 0.2
 #: Seconds after which a machine that is followed, and has stopped answering, is asked again.
 RETRY = 2.0
-#: Lines in one part of the answer.
-PART = 500
+#: Lines in one part of the answer, and the characters at which it ends sooner: fleetd does nothing else meanwhile.
+PART, PART_CHARACTERS = 500, 2**20
+#: Characters of long lines that one request may hold for its tails. The others are bounded by their number.
+MOST_HELD = 64 * 2**20
 _time_of = itemgetter(0)
 
 #: Lines, or a sentence about a machine whose lines are missing.
@@ -63,6 +66,30 @@ def add_to_tails(tails: dict[str, list[Line]], newest_first: Iterable[Line], cou
         own.setdefault(line[1], []).append(line)
     for service, lines in own.items():
         tails[service] = merge([tails.get(service, ()), lines[::-1]])[-count:]
+
+
+def measure_long(lines: Iterable[Line]) -> int:
+    """Return the characters of those lines that were joined from pieces."""
+    return sum(len(line[3]) for line in lines if len(line[3]) > PIECE_BYTES)
+
+
+def check_held(characters: int) -> None:
+    """Raise OSError if tails with so many characters in long lines are too large to be held."""
+    if characters > MOST_HELD:
+        raise OSError(f"the last lines have over {MOST_HELD // 2**20} MiB: give a smaller --tail, or none")
+
+
+def split_tails(tails: Mapping[str, Sequence[Line]]) -> Iterator[list[Line]]:
+    """Yield the lines of all services in order of time, as parts of an answer."""
+    part, size = list[Line](), 0
+    for line in merge(tails.values()):
+        part.append(line)
+        size += len(line[3])
+        if len(part) == PART or size >= PART_CHARACTERS:
+            yield part
+            part, size = [], 0
+    if part:
+        yield part
 
 
 class RefusedError(OSError):
@@ -116,6 +143,8 @@ class Gatherer:
         self._names: dict[str, str] = {}
         self._failed: dict[str, OSError] = {}
         self._begun = time.time_ns() // 1000
+        self._held = 0
+        """Characters of the long lines that were read for tails."""
 
     def close(self) -> None:
         for source in self._sources.values():
@@ -139,7 +168,10 @@ class Gatherer:
             return []
 
     async def read_past(self, machines: Mapping[str, str], tail: int | None) -> AsyncGenerator[Part, None]:
-        """Yield the lines that these machines have, given as names by id. Those that fail are named at the end."""
+        """Yield the lines that these machines have, given as names by id. Those that fail are named at the end.
+
+        Raises OSError for tails that are too large.
+        """
         self._add(machines)
         if tail is None:
             buffers: dict[str, list[Line]] = {machine: [] for machine in machines}
@@ -151,16 +183,17 @@ class Gatherer:
         else:
             tails: dict[str, list[Line]] = {}
             await asyncio.gather(*(self._read_tails(machine, tails, tail) for machine in machines))
-            lines = merge(tails.values())
-            for start in range(0, len(lines), PART):
-                yield lines[start : start + PART]
+            check_held(self._held)
+            for part in split_tails(tails):
+                yield part
         for machine, error in self._failed.items():
             yield self._describe(machine, error)
 
     async def _read_tails(self, machine: str, tails: dict[str, list[Line]], count: int) -> None:
         own: list[Line] = []
-        while lines := await self._read(machine):
+        while self._held <= MOST_HELD and (lines := await self._read(machine)):
             own += lines
+            self._held += measure_long(lines)
         add_to_tails(tails, own, count)
 
     async def _follow_one(self, machine: str, parts: asyncio.Queue[Part]) -> None:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import os
-import resource
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
@@ -15,34 +14,41 @@ from contextlib import asynccontextmanager, suppress
 from ...messages.logs import Line
 from .processes import start_process
 
-#: Reads a pattern and then lists of texts, and answers each list with a byte for each text.
+#: Bytes for the process. It is in fleetd's unit, so the kernel would rather end any container for want of memory.
+MEMORY = 256 * 2**20
+#: Reads a pattern and then lists of texts, and answers each list with a byte for each text. SIGPROF ends it.
 _PROGRAM = """
-import json, re, sys
+import json, re, resource, signal, sys
+pattern, seconds, follows, memory = json.loads(input())
+resource.setrlimit(resource.RLIMIT_AS, (memory, memory))
+signal.setitimer(signal.ITIMER_PROF, seconds)
 try:
-    search = re.compile(json.loads(input())).search
-except re.error as error:
+    search = re.compile(pattern).search
+    for line in sys.stdin:
+        if follows:
+            signal.setitimer(signal.ITIMER_PROF, seconds)
+        print("".join("01"[bool(search(text))] for text in json.loads(line)), end="", flush=True)
+except (re.error, OverflowError, RecursionError) as error:
     sys.exit(f"the pattern of --grep is wrong: {error}")
-for line in sys.stdin:
-    print("".join("01"[bool(search(text))] for text in json.loads(line)), end="", flush=True)
+except MemoryError:
+    sys.exit("the search takes too much memory: simplify --grep")
 """
 
 Search = Callable[[Sequence[Line]], Awaitable[list[Line]]]
 
 
 @asynccontextmanager
-async def start_search(pattern: str, seconds: int) -> AsyncIterator[Search]:
+async def start_search(pattern: str, seconds: float, follows: bool) -> AsyncIterator[Search]:
     """Yield a function that returns the lines that match. Both raise OSError.
 
-    :param seconds: of a processor, for all calls together; 0 is no limit
+    :param seconds: of a processor, for all calls together, or for each one if it follows
     """
     async with start_process([sys.executable, "-I", "-S", "-Wignore", "-c", _PROGRAM], has_input=True) as process:
         assert process.input is not None
         write = process.input.write
         with suppress(ProcessLookupError):  # the first call says why
             os.setpriority(os.PRIO_PROCESS, process.pid, 19)  # fleetd's lease comes first
-            if seconds:
-                resource.prlimit(process.pid, resource.RLIMIT_CPU, (seconds, seconds))
-        write(f"{json.dumps(pattern)}\n".encode())
+        write(f"{json.dumps([pattern, seconds, follows, MEMORY])}\n".encode())
 
         async def search(lines: Sequence[Line]) -> list[Line]:
             write(f"{json.dumps([line[3] for line in lines])}\n".encode())
