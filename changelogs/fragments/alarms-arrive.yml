@@ -5,6 +5,8 @@ bugfixes:
     lost quorum, a change of leader, a long text or a list of more than 100 notices.
   - alarms - a full etcd is an alarm. The heartbeat pauses while etcd takes no writes, or a message has waited for ten minutes.
   - alarms - ``site.yml``, ``flotilla status`` and an ``up`` that adds a backup or a standby say when nobody would be told of a failure.
+  - alarms - a restart of fleetd no longer sends the warning about an unhealthy container or a waiting reboot as over and new, and
+    waits at most ten seconds for ``fleet_notify_command``.
   - status - a machine that was installed anew, with its name and address, is listed once.
   - logs - a line of over 16 KiB, which docker stores in pieces, is one line.
 security_fixes:
