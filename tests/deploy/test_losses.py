@@ -187,3 +187,9 @@ def test_a_folder_that_had_files_is_missed_and_an_empty_one_is_meant(tmp_path: P
     assert list_refused(fresh, first) == ["data:dist"]
     (tmp_path / "fresh/shop/dist").mkdir()
     assert list_refused(fresh, first) == []
+
+
+def test_empty_lists_remove_an_application_with_data_as_down_does() -> None:
+    before = deploy(describe(WEB, DB, AGENT, listen=[ADMIN], backup=BACKUP))
+    assert list_refused(describe(), before) == []
+    assert list_refused(describe(WEB, AGENT, backup=BACKUP), before) == ["service:db"]

@@ -57,6 +57,7 @@ def push(lab: Lab, text: str, checked: int = 8080, more: str = "") -> str:
 def set_up(lab: Lab, **variables: object) -> str:
     url = f"git://{lab.gateway}/shop.git"
     given = {"service_compose_variables": {"WORD": "s3cret"}, "service_monitor": MONITOR}
+    given["service_accept_losses"] = ["service:notes"]  # commits remove it, and leave its data
     return lab.play(
         "from_git.yml", repository=url, compose="compose.yaml", git_interval=2, git_variables=given, **variables
     )

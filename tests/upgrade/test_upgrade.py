@@ -87,9 +87,10 @@ def make_history(shop, notes, settings):
     shop.flotilla("up", "--monitor=0")
     backups = {"snapshot": (shop, back_up(shop, "snapshot"))}
     dump = {"db": {"dump": {"/data": "cp /data/word /tmp && tar -C /tmp -c word"}}}
+    accepted = ["--accept-loss=protection:db.dump"] if "--accept-loss" in notes.flotilla("up", "--help") else []
     for method, keys in {"live": dump, "stop": {}}.items():
         notes.describe(NOTES, backup=settings, **keys)
-        notes.flotilla("up", "--monitor=0")
+        notes.flotilla("up", "--monitor=0", *accepted)
         backups[method] = notes, back_up(notes, method)
     for project in (shop, notes):
         project.sh("db", "echo current >/data/word")

@@ -115,7 +115,8 @@ def _list_of_deploy(
             yield Loss(LossKind.APPLICATION, after.name, text, "give this one another name with -p")
         yield from _list_missing_paths(origin, checkout, after, known)
         lacking = ", ".join(checkout.list_lacking(origin))
-    if known.state.own_units:
+    # Empty lists are how a playbook says "down". Where there were compose files, they are more likely forgotten.
+    if known.state.own_units and (origin or after.services or after.proxies):
         yield from _list_lost_services(before, after, comparison, lacking)
         yield from _list_lost_routes(known.state.earlier.network.routes, release, after, lacking) if lacking else ()
     yield from comparison.list_unreachable()
