@@ -152,6 +152,7 @@ class ActionModule(ClusterAction):
             "release": outcome.running.number if outcome.running else 0,
             "verdict": outcome.describe_verdict(),
             "changes": [dataclasses.asdict(change) for change in outcome.plan.changes],
+            "mounts": [dataclasses.asdict(mount) for mount in outcome.plan.mounts],
             "losses": [loss.name for loss in outcome.plan.losses],
             "addresses": [{**dataclasses.asdict(one), "advice": list(one.advice)} for one in addresses],
             "warnings": [

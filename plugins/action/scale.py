@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import typing as t
 
 from ..plugin_utils._application import ApplicationAction, Values, describe_release
@@ -27,4 +28,5 @@ class ActionModule(ApplicationAction):
             raise CtlError(f"replicas is {given}: give a whole number for each service, such as web: 3")
         state = require_application(cluster.state(asked["application"]))
         counts = {choose_services(state, [name])[0]: int(count) for name, count in given.items()}
-        return describe_release(operations.scale(cluster, state, counts, options, Observer()))
+        outcome = operations.scale(cluster, state, counts, options, Observer())
+        return {**describe_release(outcome), "mounts": [dataclasses.asdict(mount) for mount in outcome.plan.mounts]}

@@ -182,6 +182,13 @@ changes:
   type: list
   elements: dict
   sample: [{service: shop-web, action: update, detail: image}]
+mounts:
+  description: Each mount that is new or changed, with C(service), C(action) (V(mount)) and C(detail), which says
+    whether its files are kept, shared and backed up.
+  returned: success
+  type: list
+  elements: dict
+  sample: [{service: shop-web, action: mount, detail: "shop_uploads:/uploads  kept, backed up"}]
 losses:
   description: The names of the losses that the task has accepted.
   type: list

@@ -4,15 +4,19 @@
 """What machines have decides what is data, which replicas share it, and where a service may run."""
 
 import re
+from dataclasses import replace
 
 import pytest
 from support.planning import StillCluster, report, service_plan
 
+from flotilla.deploy.git_compose import deploy_compose
 from flotilla.messages.machine_calls import ListResources
+from flotilla.messages.machine_requests import Image
 from flotilla.messages.volumes import Volume
 from flotilla.plan import paths, replica_data
 from flotilla.plan.release import plan_scale
 from flotilla.spec.deployment import Deployment
+from flotilla.spec.service import Service
 
 MACHINES = ("one", "two", "three")
 
@@ -98,9 +102,56 @@ def test_scale_adds_replicas_beside_the_volume():
     assert "shared by its replicas" in lines(plan)[0]
 
 
+def test_the_git_job_says_what_becomes_of_a_mount(tmp_path, capsys):
+    (tmp_path / "compose.yaml").write_text("services: {web: {image: x, volumes: [/srv/up:/up]}}")
+    deploy_compose(StillCluster(), {"compose": ".", "service_application": "shop"}, tmp_path, "abc")
+    assert "mount shop-web /srv/up:/up  kept, not backed up" in "".join(capsys.readouterr())
+
+
 def test_scale_does_not_share_an_anonymous_volume():
     (error,) = scale(running(service_plan([web("/var/lib/db")]), "one"), 2).errors
     assert "the anonymous volume at /var/lib/db, which is for one replica" in error
+
+
+def exposing(port):
+    image = Image("sha256:1", digests=("x@sha256:" + "1" * 64,), ports=(f"{port}/tcp",), volumes=("/data",))
+    return [report(name, images={"x": image}) for name in MACHINES]
+
+
+@pytest.mark.parametrize("volume", ["db:/data", "/srv/db:/data"])
+@pytest.mark.parametrize(("port", "more"), [(5432, {}), (6379, {}), (1, {"announce": [3306]})])
+def test_replicas_do_not_share_a_database(volume, port, more):
+    reports = exposing(port)
+    there = running(service_plan([web(volume, **more)], reports=reports), "one")
+    first = service_plan([web(volume, replicas=2, **more)], reports=reports)
+    later = service_plan([web(volume, replicas=2, **more)], **there, reports=reports)
+    for (error,) in (first.errors, later.errors, scale(there, 2).errors):
+        assert "is a database, as it has port" in error
+
+
+def test_a_dump_tells_which_volume_is_a_database():
+    service = Service(name="web", image="x", replicas=2, volumes=["db:/db", "up:/up"], data=["db", "up"])
+    (error,) = replica_data.find_database_errors([replace(service, dump={"/db": "tar"})], Deployment(""), ())
+    assert "as it has a dump, and 2 replicas would corrupt db at /db" in error
+
+
+@pytest.mark.parametrize(
+    ("port", "service"),
+    [
+        (80, web("up:/data")),
+        (5432, web("db%i:/data")),
+        (5432, web("db:/data", constraints={"max_per_machine": 1})),
+        (5432, web("db%i:/data", "wal:/wal", "conf:/conf:ro", concurrent_volumes=["wal"])),
+    ],
+)
+def test_uploads_and_separate_databases_are_not_refused(port, service):
+    assert service_plan([{**service, "replicas": 2}], reports=exposing(port)).errors == []
+
+
+def test_replicas_that_share_a_volume_already_are_updated():
+    service = web("sockets:/data", replicas=2)
+    there = running(service_plan([service], reports=exposing(80)), "one", "one")
+    assert service_plan([{**service, "announce": [5432]}], **there, reports=exposing(80)).errors == []
 
 
 def test_replicas_that_are_apart_stay_so(plan_as_before):

@@ -61,6 +61,7 @@ class _Journal(Observer):
             *(f"warning: {text}" for text in plan.warnings),
             *(f"lose {loss.name}" for loss in plan.losses),
             *(f"{one.action} {one.service}" for one in plan.changes),
+            *(f"{mount.action} {mount.service} {mount.detail}" for mount in plan.mounts),
         ):
             tell(line)
 

@@ -433,6 +433,7 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
         errors=(
             *find_metadata_errors(deployment.services),
             *of_paths.errors,
+            *replica_data.find_database_errors(resolved.services, current, base.images),
             *volumes.errors,
             *runs.find_errors(resolved.services),
             *without_zone,
@@ -447,7 +448,7 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
         volumes=tuple(volumes.records),
         unknown_data=tuple(unknown_data),
         asked_paths=tuple(sorted(of_paths.asked)),
-        mounts=list_mount_lines(resolved, current, state),
+        mounts=list_mount_lines(resolved, current, state) if plan.changes else (),
         specs=specs,
     )
 
@@ -505,6 +506,7 @@ def plan_scale(counts: Mapping[str, int], deployment: Deployment, state: Cluster
     scaled = [one for one in replica_data.settle(counted, deployment, state) if one.name in counts]
     errors = [f"service {one.name} is global or a job, and has no number of replicas" for one in scaled if one.alone]
     errors += [error for one in scaled for error in replica_data.find_scale_errors(one, deployment.name)]
+    errors += replica_data.find_database_errors(scaled, deployment, state.release.images)
     errors += [f"service {one.name}: {error}" for one in scaled for error in find_container_name_errors(one)]
     wanted = [_keep(unit) for unit in state.own_units if unit.service not in counts]
     wanted += [unit for one in scaled for unit in units.service_units(one, deployment.name, deployment.services)]

@@ -4,22 +4,29 @@
 """Decides whether the replicas of a service share their data. Pure.
 
 They do, on one machine, as under docker compose. They have them apart if their description keeps them on several
-machines, or if they are apart already: bringing them together would leave data behind.
+machines, or if they are apart already: bringing them together would leave data behind. The files of a database
+are not shared, as two servers would corrupt them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import posixpath
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from ..messages.machine_calls import ListResources
 from ..messages.machine_requests import MachineReport
-from ..messages.releases import ClusterState
-from ..messages.volumes import VolumeIndex
+from ..messages.releases import ClusterState, ImagePin
+from ..messages.volumes import VolumeIndex, overlaps
+from ..spec.container import Mount
 from ..spec.deployment import Deployment
 from ..spec.service import Service
 from . import data
 from .render.replica import build_spec
+
+#: Those of SQL Server, Oracle, etcd, MySQL, PostgreSQL, RabbitMQ, CouchDB, Redis, Neo4j, Cassandra, Elasticsearch and
+#: MongoDB, which their forks have too. A ``VOLUME`` would not tell: WordPress has one for its uploads.
+_DATABASE_PORTS = frozenset((1433, 1521, 2379, 3306, 5432, 5672, 5984, 6379, 7687, 9042, 9200, 27017))
 
 
 def keeps_containers(service: Service, old: Service | None) -> bool:
@@ -67,6 +74,43 @@ def settle(
         replace(service, shares_copies=_shares_copies(service, before.service(service.name)))
         for service in data.with_data(marked)
     ]
+
+
+def _list_shared(service: Service) -> list[Mount]:
+    """Return the mounts through which several replicas of a settled service write to the same folder."""
+    if (service.replicas or 1) < 2 or service.separate_data or not (service.data or service.shares_copies):
+        return []
+    files = {files.volume for files in service.project_files if files.file}
+    written = (mount for mount in data.local_mounts(service) if not mount.read_only)
+    return [mount for mount in written if "%i" not in mount.source and mount.source not in files]
+
+
+def _explain_database(service: Service, mount: Mount, pin: ImagePin | None) -> str:
+    """Return why a mount is taken for that of a database, or ""."""
+    dumped = service.dump if isinstance(service.dump, Mapping) else None
+    if service.dump and (dumped is None or any(overlaps(folder, mount.target) for folder in dumped)):
+        return "it has a dump"
+    exposed = (port for port in _DATABASE_PORTS if pin and f"{port}/tcp" in pin.ports)
+    ports = _DATABASE_PORTS.intersection((*exposed, *build_spec(service).ready_ports))
+    return f"it has port {min(ports)}" if ports else ""
+
+
+def find_database_errors(services: Iterable[Service], before: Deployment, pins: Iterable[ImagePin]) -> Iterator[str]:
+    """Yield an error for each settled service whose replicas would begin to share the files of a database."""
+    images = {pin.reference: pin for pin in pins}
+    for service in services:
+        allowed = {*map(posixpath.normpath, service.concurrent_volumes)}
+        old = before.service(service.name)
+        if old and (old.replicas or 1) > 1 and not old.separate_data:  # they run with these already
+            allowed |= {mount.source for mount in data.list_disk_mounts(old) if not mount.read_only}
+        for mount in (mount for mount in _list_shared(service) if mount.source not in allowed):
+            if reason := _explain_database(service, mount, images.get(service.image)):
+                slot = "{{.Task.Slot}}" if service.compose_config else "%i"
+                yield (
+                    f"service {service.name} is a database, as {reason}, and {service.replicas} replicas would corrupt"
+                    f" {mount.source} at {mount.target}: run one replica, or give each its own volume with {slot} in"
+                    " the name; if no database is in it, mount it read-only or list it in concurrent_volumes"
+                )
 
 
 def find_scale_errors(service: Service, application: str) -> list[str]:

@@ -77,7 +77,7 @@ class Progress(Messages):
             super().planned(plan)
         elif plan.warnings:
             err(f"{len(plan.warnings)} warning{'s' * (len(plan.warnings) > 1)}: see them with --dry-run")
-        for change in (*plan.changes, *(plan.mounts if plan.changes else ())):
+        for change in (*plan.changes, *plan.mounts):
             tell(f"{change.action:<6}  {self._name(change.service)}  {change.detail}".rstrip())
         for loss in plan.losses:
             tell(f"lose    {loss.name}")

@@ -54,6 +54,7 @@ def _release(context: Context, run: Callable[[Observer], Outcome]) -> Outcome:
             "state": outcome.status and outcome.status.state,
             "verdict": outcome.describe_verdict(),
             "changes": [asdict(change) for change in outcome.plan.changes],
+            "mounts": [asdict(mount) for mount in outcome.plan.mounts],
             "losses": [loss.name for loss in outcome.plan.losses],
             "addresses": [asdict(one) for one in addresses],
             "warnings": outcome.plan.warnings,
