@@ -16,7 +16,7 @@ ALLOWED, DENIED = 0, 7
 """gRPC codes."""
 KEYS = (
     *("unit/x.service", "target/x.service", "drain/x", "move/x.service", "member/x", "protection/x", "leader"),
-    "cluster",
+    *("cluster", "removed/x"),
     *(
         f"{kind}/{{{whose}}}{rest}"
         for kind, rest in (
@@ -49,6 +49,7 @@ WRITES = {
         "answer/",
         "member/",
         "protection/",
+        "removed/",
         "job/",
         "promisers/",
         "cluster",

@@ -131,6 +131,7 @@ API = (
     "job/",
     "application/",
     "release/",
+    "removed/",
     "network/",
     "volume/",
     "snapshot/",

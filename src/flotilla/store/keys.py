@@ -12,6 +12,7 @@
 * ``peer/``, ``endpoints/``, ``requests/``: a machine's tunnel, its containers, and the draining ones that its proxy
   still uses. ``network/``: an application's names and routes. ``announce/``: addresses of replicas that are up.
 * ``application/``: a history. ``release/``: a release with its rollback. ``file/``: encrypted files.
+  ``removed/``: the history that ``down`` has left.
 * ``volume/``: where data are. ``found/``: data without such a record. ``snapshot/``: snapshots and standby copies.
   ``protection/``: an application's backups and verifications.
 * ``promisers/``: the standby machines on whose promises a machine's units run on without etcd.
