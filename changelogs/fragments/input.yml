@@ -6,8 +6,9 @@ breaking_changes:
     earlier value, write ``NAME="$(cat FILE)"``.
   - secrets - a new value that begins with a byte order mark, ends with a carriage return, or is only the first line of a key is refused.
     Save its file as UTF-8 with LF line ends, or give it as the input of ``flotilla secret set``.
-  - units - a file with a heading such as ``[X-fleet]``, which was ignored, is refused. Write ``[X-Fleet]``, or remove the section. So is a
-    unit or a file with variables whose lines end with CR alone.
+  - units - a new or changed unit with a heading such as ``[X-fleet]`` or a key such as ``global=``, which were ignored, is refused. Correct
+    the case, or remove the line. A unit or a file with variables whose lines end with CR alone is refused too.
+  - application_secret - a value that YAML reads as a date or as binary is refused, as numbers are. Put a date in quotes.
   - limits - compose files, files with variables, cloud-configs and requests have the limits in ``docs/limits.md``, and an application has at
     most 2,000 replicas. Split one that has more.
 minor_changes:

@@ -892,6 +892,13 @@ def remote_lines(command: str, *unless_in: str) -> list[str]:
     return shlex.join(as_root(command.split(), unless_in)).splitlines()
 
 
+def test_a_new_unit_with_a_misspelt_requirement_is_refused(ctl: Ctl, tmp_path: Path) -> None:
+    (file := tmp_path / "all.service").write_text("[Service]\nExecStart=/bin/true\n[X-Fleet]\nglobal=true\n")
+    error = "Error creating units: all.service: global= in [X-Fleet] would be ignored: write Global=\n"
+    assert ctl("start", str(file)) == Result(1, "", error)
+    assert "all.service" not in ctl.ok("list-unit-files")
+
+
 def test_status_through_ssh(ctl: Ctl, programs: Path, over_ssh: None, monkeypatch: pytest.MonkeyPatch) -> None:
     ctl.ok("start", "hello.service")
     monkeypatch.setenv("FAKE_STATUS", "3")

@@ -9,9 +9,10 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from flotilla.cli.fleetctl.check import findings
 from flotilla.common.unit.file import UnitFileError
 from flotilla.common.unit.option import UnitOption
-from flotilla.common.unit.written import UNIT_MAX, parse_written
+from flotilla.common.unit.written import UNIT_MAX, find_misspelling, parse_written
 
 CLEAN = "# Grüße\n[Container]\nImage=web\n[X-Fleet]\nGlobal=true\n"
 BLANKS = st.text(" \t", max_size=2)
@@ -35,17 +36,29 @@ def test_equal_spellings_give_equal_options(
     ("content", "cause"),
     [
         (CLEAN.replace("\n", "\r").encode(), "line 1: its lines end with CR alone"),
-        (CLEAN.replace("X-Fleet", "X-fleet").encode(), r"line 4: \[X-fleet\] would be ignored: write \[X-Fleet\]"),
-        (CLEAN.replace("X-Fleet", " X-Fleet ").encode(), r"line 4: .* write \[X-Fleet\]"),
         (CLEAN.encode("cp1252"), "line 1: byte 0xfc is not UTF-8"),
         (CLEAN.encode("utf-16"), "line 1: byte 0xff is not UTF-8"),
         (b"\n" * (UNIT_MAX + 1), "larger than 1048576 bytes"),
     ],
-    ids=["CR", "case", "spaces", "Windows-1252", "UTF-16", "size"],
+    ids=["CR", "Windows-1252", "UTF-16", "size"],
 )
 def test_the_cause_is_named(content: bytes, cause: str) -> None:
     with pytest.raises(UnitFileError, match=cause):
         parse_written("web.container", content)
+
+
+@pytest.mark.parametrize(
+    ("right", "written", "cause"),
+    [
+        ("X-Fleet", "X-fleet", "[X-fleet] would be ignored: write [X-Fleet]"),
+        ("X-Fleet", " X-Fleet ", "[ X-Fleet ] would be ignored: write [X-Fleet]"),
+        ("Global", "global", "global= in [X-Fleet] would be ignored: write Global="),
+    ],
+)
+def test_a_misspelt_requirement_is_named(right: str, written: str, cause: str) -> None:
+    text = CLEAN.replace(right, written)
+    assert [find_misspelling(option) for option in parse_written("web.container", text)] == ["", cause]
+    assert [finding.line for finding in findings("web.container", text)] == [5]
 
 
 PIECES = [

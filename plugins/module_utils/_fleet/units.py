@@ -39,7 +39,7 @@ from .._common.unit.progress import (
 )
 from .._common.unit.records import Unit, UnitState, with_names
 from .._common.unit.resources import quadlet_warnings
-from .._common.unit.written import parse_written
+from .._common.unit.written import find_misspelling, parse_written
 from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
 from .client import FleetClient, describe, fleet_client
@@ -234,12 +234,16 @@ def _with_names(client: FleetClient, text: str, most: int) -> str:
 def plan_units(wanted: t.Sequence[WantedUnit], stored: t.Mapping[str, Unit]) -> list[Action]:
     """What to do, in the order asked.
 
-    :raises OptionError: for a unit that has no content anywhere
+    :raises OptionError: for a unit that has no content anywhere, or a new one with a misspelt requirement
     """
     try:
-        return plan_actions(wanted, stored)
+        actions = plan_actions(wanted, stored)
     except ValueError as error:
         raise OptionError(str(error)) from None
+    for action in actions:
+        if action.sends_content and (why := next(filter(None, map(find_misspelling, action.options)), "")):
+            raise OptionError(f"unit {action.name}: {why}")
+    return actions
 
 
 def results(actions: t.Sequence[Action], seen: Observation | None) -> list[dict[str, t.Any]]:

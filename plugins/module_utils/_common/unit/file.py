@@ -331,7 +331,7 @@ _OURS = (
     *(_MEMORY, _CPU, _SPREAD, _AFFINITY, _MOST, _STICKY, _DATA_ON, _DATA, _SEPARATE),
     *(_AMONG, _STANDBY, _START_FIRST, _PARTITION, _ROLLING, _UPDATE),
 )
-_KNOWN = frozenset(_MACHINE_ID + _METADATA + _PEERS + _CONFLICTS + _REPLACES + _GLOBAL + _OURS)
+KNOWN_KEYS = frozenset(_MACHINE_ID + _METADATA + _PEERS + _CONFLICTS + _REPLACES + _GLOBAL + _OURS)
 _PARTS = {"docker.service": (ENGINE, DISK), "docker.socket": (ENGINE, DISK), "flotilla-supervisor.service": (NETWORK,)}
 _TRUE = ("true", "yes", "1", "on", "t")
 _FALSE = ("false", "no", "0", "off", "f")
@@ -463,7 +463,7 @@ def _requirements(values: dict[str, list[str]], parts: frozenset[str] = frozense
         rolling=cast("int", _read(values, _ROLLING) or 0),
         update_by=cast("str", _read(values, _UPDATE) or "restart"),
         parts=parts,
-        unknown=tuple(key for key in values if key not in _KNOWN),
+        unknown=tuple(key for key in values if key not in KNOWN_KEYS),
         ignored=ignored,
     )
 

@@ -6,12 +6,13 @@
 
 from __future__ import annotations
 
-from .file import SECTION, UnitFileError, check_options, check_requirements, parse_unit
+from .file import KNOWN_KEYS, SECTION, UnitFileError, check_options, check_requirements, parse_unit
 from .option import UnitOption
 from .quadlet import quadlet_options
 
 #: Bytes of a unit file; fleetd takes no larger request.
 UNIT_MAX = 1024 * 1024
+_KEYS = {key.lower(): key for key in KNOWN_KEYS}
 
 
 def check_written(text: str | bytes) -> None:
@@ -21,10 +22,18 @@ def check_written(text: str | bytes) -> None:
         raise UnitFileError(f"the file is larger than {UNIT_MAX} bytes")
     if b"\r" in content.rstrip() and b"\n" not in content.rstrip():
         raise UnitFileError("its lines end with CR alone: save it with LF line ends", 1)
-    for number, line in enumerate(content.decode("utf-8-sig", "replace").split("\n"), 1):
-        heading = line.strip()
-        if heading != f"[{SECTION}]" and "".join(heading.split()).lower() == f"[{SECTION.lower()}]":
-            raise UnitFileError(f"{heading} would be ignored: write [{SECTION}]", number)
+
+
+def find_misspelling(option: UnitOption) -> str:
+    """Return why fleet would ignore a requirement for its case or spaces, with the fix; "" if it would not.
+
+    Only content that is to be stored is refused for it: a correction would restart or move a unit that runs.
+    """
+    if option.section != SECTION:
+        is_meant = "".join(option.section.split()).lower() == SECTION.lower()
+        return f"[{option.section}] would be ignored: write [{SECTION}]" if is_meant else ""
+    key = _KEYS.get(option.name.lower(), option.name)
+    return f"{option.name}= in [{SECTION}] would be ignored: write {key}=" if key != option.name else ""
 
 
 def parse_written(name: str, text: str | bytes) -> list[UnitOption]:

@@ -39,7 +39,7 @@ from ...common.unit.progress import DONE, ENDED, FAILED, Goal
 from ...common.unit.quadlet import dependencies, implied_by, references, service_of, triggered
 from ...common.unit.records import Unit
 from ...common.unit.resources import bundle, providers_first, providers_of, quadlet_warnings, usage_of
-from ...common.unit.written import UNIT_MAX, parse_written
+from ...common.unit.written import UNIT_MAX, find_misspelling, parse_written
 from ...messages.errors import CtlError, UsageError
 from .names import can_be_created, listed, resolve, similar
 from .quadlet_files import upload
@@ -260,6 +260,8 @@ def _plans(session: Session, arguments: list[str], level: str) -> list[ChangePla
             options = _content_for(session, files, templates)
             plan = ChangePlan(name, options, options, None)
         if plan.write is not None:
+            if why := next(filter(None, map(find_misspelling, plan.write)), ""):
+                raise CtlError(f"Error creating units: {name}: {why}")
             _warn_of_requirements(name, plan.write)
         plans.append(plan)
     return plans

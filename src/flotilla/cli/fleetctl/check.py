@@ -17,7 +17,7 @@ from ...client.session import Session, err, out
 from ...common.unit.file import SECTION, UnitFileError, check_requirements, numbered_options, requirements
 from ...common.unit.name import ALL_TYPES, UnitNameError, validate_unit_name
 from ...common.unit.option import UnitOption
-from ...common.unit.written import UNIT_MAX, check_written
+from ...common.unit.written import UNIT_MAX, check_written, find_misspelling
 from ...messages.errors import CtlError, UsageError
 
 VARIABLE = "fleet_coreos_compat"
@@ -147,6 +147,9 @@ def _of_fleet(name: str, options: list[tuple[int, UnitOption]]) -> Iterator[Find
         check_requirements(plain)
     except UnitFileError as exc:
         yield Finding(min(lines.values(), default=1), f"what cannot be: {exc}", "what fits together")
+    for line, option in options:
+        if option.section != SECTION and find_misspelling(option):
+            yield Finding(line, f"{option.name} in [{option.section}], which fleet ignores", f"[{SECTION}]")
     for key in requirements(name, plain).unknown:
         instead = "X-ConditionMachineOf" if key == "X-MachineOf" else "a key of docs/units.md"
         yield Finding(lines[key], f"{key} in [{SECTION}], which fleet never knew", instead)

@@ -649,6 +649,17 @@ def test_what_fleet_would_not_act_on_is_worth_a_warning(run_module, api):
     assert "fleet ignores MachineMetadata 'disk'" in str(result["warnings"])
 
 
+@pytest.mark.parametrize("requirement", ["[X-Fleet]\nconflicts=a*", "[X-fleet]\nConflicts=a*"])
+@pytest.mark.parametrize("is_new", [False, True])
+def test_a_misspelt_requirement_is_refused_unless_the_unit_is_stored_so(run_module, api, requirement, is_new):
+    text = f"{TEXT}\n{requirement}\n"
+    server = api(get("a.service", unit("a.service", TEXT if is_new else text, "inactive")))
+    result = run_module(
+        "fleet_unit", endpoint=server.url, name="a", content=text, state="inactive", _ansible_check_mode=True
+    )
+    assert (bool(result.get("failed")), "would be ignored" in result.get("msg", "")) == (is_new, is_new)
+
+
 def test_info_of_named_units_leaves_out_those_that_are_not_there(run_module, api):
     server = api(
         get("a.service", placed("a.service", "launched", "launched")),
