@@ -8,7 +8,7 @@ breaking_changes:
     while etcd has no quorum. If two containers may write there at once, as for uploads, list the volume in ``concurrent_volumes``.
   - >-
     Compose files - the numbers of ``restart: on-failure:3`` and ``restart_policy.max_attempts`` are obeyed, counted over all machines, and
-    so is ``window``. To restart for ever as before, remove the number.
+    so is ``window``, which is a day by default. To restart for ever as before, remove the number.
 minor_changes:
   - >-
     Jobs - a release records the machines' time zone for a ``schedule`` that names none, and the plan prints the next run.
@@ -20,6 +20,8 @@ bugfixes:
     Jobs - a migration that was cut, or whose machine was lost, is not begun again. The release fails and says so.
   - >-
     Jobs - a job or backup at a time such as 02:30 runs once on both days on which the clock changes.
+  - >-
+    Services - ``flotilla start`` starts a replica that has failed on another machine, and ``up`` a global migration that has failed.
   - >-
     Services - a global service or migration that has ended does not run again after a drain of its machine.
   - >-

@@ -5,6 +5,7 @@
 
 import asyncio
 import time
+from types import SimpleNamespace
 
 import pytest
 from fakes import put
@@ -12,6 +13,7 @@ from release_cluster import SECONDS
 from support.wait import wait, wait_async
 from test_ended_services import SEED, await_record, await_seed, read_records, restart
 
+from flotilla.etcd import op_delete
 from flotilla.fleetd.agent import attempts
 from flotilla.fleetd.host.systemd import ActiveState, Ended
 
@@ -43,6 +45,24 @@ def test_a_release_fails_if_the_machine_of_its_migration_is_lost(shop):
         machine.systemd.ends.clear()
     shop.ok("up")
     assert count_starts_of_living(shop, MIGRATE) == 1
+
+
+def test_up_runs_a_global_migration_again_that_was_cut_on_one_machine(shop):
+    machine = shop.cluster.machines[2]
+    agent, systemd = machine.agent, machine.systemd
+    shop.ok("drain", "core-c")
+    shop.up(1, "migrate: {image: migrate, deploy: {mode: global-job}}")
+    systemd.ends[MIGRATE] = Ended("waits")
+    shop.cluster.run(machine.etcd.txn([], [op_delete(machine.keys.drain(machine.id))]))  # undrain would wait for it
+    wait("its start", SECONDS, lambda: MIGRATE in systemd.waiting)
+    shop.cluster.run(agent.drain(SECONDS))  # a reboot
+    systemd.ends.clear()
+    agent.draining = agent.stops.shuts_down = False
+    shop.cluster.call(lambda: agent.systemd_is_up(True))
+    key = machine.id, MIGRATE
+    wait("its refusal", SECONDS, lambda: getattr(read_records(shop).states.get(key), "sub", "") == "failed-earlier")
+    shop.ok("up")
+    assert systemd.starts[MIGRATE] == 2
 
 
 @pytest.mark.parametrize("has_finished", [True, False], ids=["finished", "cut"])
@@ -114,6 +134,44 @@ def test_a_run_that_outlasts_the_window_begins_the_count_anew(shop):
     time.sleep(21)
     assert SEED in fail(shop).systemd.active
     assert SEED not in fail(shop).systemd.active
+
+
+@pytest.mark.parametrize("is_new_process", [False, True], ids=["same fleetd", "new fleetd"])
+def test_crashes_that_are_days_apart_do_not_add_up(shop, monkeypatch, is_new_process):
+    shop.up(1, "seed: {image: seed, restart: 'on-failure:1'}")
+    agent = fail(shop).agent
+
+    def read_states_before_assignments():
+        agent.attempts.forget(SEED)
+        agent.states.forget(SEED)
+        want = agent.assignments.wanted.pop(SEED)
+        agent.on_state(SEED, ActiveState("loaded", "active", "running"))
+        agent.assignments.wanted[SEED] = want
+
+    if is_new_process:
+        shop.cluster.call(read_states_before_assignments)
+    monkeypatch.setattr(attempts, "time", SimpleNamespace(monotonic=lambda: time.monotonic() + 25 * 3600))
+    assert SEED in fail(shop).systemd.active
+    assert SEED not in fail(shop).systemd.active
+
+
+@pytest.mark.parametrize("command", ["start", "up"])
+def test_a_command_starts_a_replica_that_has_no_retry_left(shop, monkeypatch, command):
+    shop.up(1, "seed: {image: seed, restart: 'on-failure:1'}")
+    machine, execute = fail(shop, 2), shop.cluster.execute
+    await_seed(shop, "failed-earlier", machine.id[0])
+
+    async def execute_restarts(machine_id, request):
+        if request.what == "restart":
+            await machine.systemd.start(request.unit)
+            await machine.agent.publish_now(request.unit)
+        async for answer in execute(machine_id, request):
+            yield answer
+
+    monkeypatch.setattr(shop.cluster.api, "execute", execute_restarts)
+    monkeypatch.setattr(shop.cluster, "execute", execute_restarts)
+    shop.ok(command)
+    assert SEED in fail(shop).systemd.active
 
 
 def set_faults(shop, machine, faults):

@@ -10,6 +10,7 @@ from unittest import mock
 import pytest
 from release_cluster import SECONDS
 from support.wait import wait
+from test_schedules import set_zones
 
 from flotilla.compose import container
 from flotilla.fleetd.host.systemd import ActiveState
@@ -103,3 +104,16 @@ def test_unchanged_it_gets_the_fences_that_run_nothing_again(shop, services):
     write(shop, **{**services, **{name: {**services[name], "image": "other"} for name in ("migrate", "mail")}})
     shop.ok("up")
     assert (list_fenced(shop), "Retries=3" in shop.content("shop-mail@1.service")) == ({"db", "idle", "migrate"}, True)
+
+
+def test_a_rollback_to_a_release_without_limits_runs_nothing_again_and_cuts_no_run(shop, services):
+    set_zones(shop, "UTC", "UTC", "UTC")
+    shop.ok("up")
+    (systemd,) = (one.systemd for one in shop.cluster.machines if "shop-idle.service" in one.agent.local)
+    systemd.starting.add("shop-idle.service")
+    shop.cluster.call(lambda: systemd.on_state("shop-idle.service", ActiveState("", "activating", "start")))
+    time.sleep(2)
+    before, content = count_runs(shop), shop.content("shop-idle.service")
+    for words in (("rollback", "--yes"), ("up",), ("scale", "db=1"), ("up", "db"), ("up",)):
+        shop.ok(*words)
+        assert (count_runs(shop), shop.content("shop-idle.service")) == (before, content), words

@@ -24,7 +24,7 @@ from ..common.codec import SHARED
 from ..common.network import NO_NETWORK, ApplicationNetwork
 from ..common.unit.claim import NO_CLAIMS, Claims
 from ..common.unit.option import UnitOption
-from ..common.unit.records import BUILT
+from ..common.unit.records import BUILT, FAILED_EARLIER
 from .connections import AddressReport
 from .origin import Origin
 from .protection import RestorePlan
@@ -407,7 +407,7 @@ class Replica:
     @property
     def has_ended(self) -> bool:
         """Whether it has exited, well or not, and systemd will not start it again. With an error it has not run."""
-        return self.sub in ("exited", "failed") and not self.error
+        return self.sub in ("exited", "failed", FAILED_EARLIER) and not self.error
 
 
 @dataclass(frozen=True)

@@ -133,7 +133,7 @@ def find_errors(services: Iterable[Service]) -> Iterator[str]:
         if obstacle := _find_obstacle(service):
             yield f"{asked}, but {obstacle}: write {STOP_FIRST}"
         elif unsafe := [name for name in written if name not in service.concurrent_volumes]:
-            key = "concurrent_volumes" + " under x-flotilla" * bool(service.compose_config)
+            key = "concurrent_volumes under x-flotilla" if service.compose_config else "concurrent_volumes"
             yield (
                 f"{asked}, so two containers would write to {', '.join(unsafe)} at once: write {STOP_FIRST}, or if that"
                 f" is safe (uploads, but no database), list it in {key}"

@@ -3,9 +3,10 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Keeps a service that nobody has changed from running again for a stricter unit. Pure.
 
-A release may give such a service a fence, a limit of retries or a time zone that its stored units lack. A replica that
-runs takes these without a restart. But other content is also what runs a migration or an ended replica again, and cuts
-a job's run. Those keep their units until the service changes, or is at a better moment.
+A release may give such a service a fence, a limit of retries or a time zone that its stored units lack, and a rollback
+may take them away. A replica that runs follows without a restart. But other content is also what runs a migration or
+an ended replica again, and cuts a job's run. Those keep their units until the service changes, or is at a better
+moment.
 """
 
 from __future__ import annotations
@@ -27,10 +28,8 @@ def _drop_limits(options: Iterable[UnitOption]) -> list[UnitOption]:
 
 
 def _is_same(old: Service | None, new: Service) -> bool:
-    """Whether a service is as it was, but for what the earlier release has not recorded."""
-    if old is None:
-        return False
-    return new == replace(old, retries=old.retries or new.retries, time_zone=old.time_zone or new.time_zone)
+    """Whether a service is as it was, but for the zone that the planner chose and retries that were not recorded."""
+    return old is not None and new == replace(old, retries=old.retries or new.retries, time_zone=new.time_zone)
 
 
 def _would_disturb(unit: StoredUnit) -> bool:

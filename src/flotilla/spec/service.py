@@ -121,7 +121,7 @@ class Resources:
 
 @dataclasses.dataclass(frozen=True)
 class Retries:
-    """How often a replica is restarted at ``most``. A run of ``window`` seconds begins the count anew; 0: none does."""
+    """How often a replica is restarted at ``most``. A run of ``window`` seconds begins the count anew; 0: a day."""
 
     most: int
     window: int = 0

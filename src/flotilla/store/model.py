@@ -112,8 +112,8 @@ class Unit:
 
     @property
     def retry_window(self) -> int:
-        """The seconds for which it has to run until earlier retries no longer count; 0 for never."""
-        return int(text) if (text := self.mark("RetryWindowSec")).isdecimal() else 0
+        """The seconds for which it has to run until earlier retries no longer count; a day unless it says."""
+        return int(text) if (text := self.mark("RetryWindowSec")).isdecimal() else 86400
 
     @property
     def is_never_restarted(self) -> bool:

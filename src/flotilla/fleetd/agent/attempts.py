@@ -44,7 +44,6 @@ class _Count:
     """Whether the failures that etcd has no longer count."""
     is_unused: bool = False
     """Whether this process has recorded a migration's run, and has not started it yet."""
-    up_since: float = math.inf
     ended_at: float = -math.inf
     """When it has failed for good."""
     is_excused: bool = False
@@ -73,6 +72,8 @@ class Attempts:
     ) -> None:
         self._assigned, self._local, self._kick, self._changed = assignments, local, kick, changed
         self._counts: dict[str, _Count] = {}
+        self._up_since: dict[str, float] = {}
+        """When this process has first seen each unit up since its last failure."""
         self._excused_at: dict[str, float] = {}
         self._unwritten: set[str] = set()
         """Units whose last write has failed."""
@@ -90,6 +91,7 @@ class Attempts:
 
     def forget(self, name: str) -> None:
         self._counts.pop(name, None)
+        self._up_since.pop(name, None)
 
     def _is_spent(self, name: str) -> bool:
         found = self._find(name)
@@ -135,19 +137,22 @@ class Attempts:
             self._has_news.set()
 
     def on_state(self, name: str, old: ActiveState, new: ActiveState) -> None:
-        found, local = self._find(name), self._local.get(name)
+        found, local, moment = self._find(name), self._local.get(name), time.monotonic()
+        # also before a new process has read its assignments
+        if new.sub in ("start", "running"):
+            self._up_since.setdefault(name, moment)
         if found is None or local is None or not local.is_copy_of(self._assigned.wanted[name]):
             return
-        (unit, count), moment = found, time.monotonic()
+        unit, count = found
         if new.sub.startswith("auto-restart"):
             if unit.retries and not old.sub.startswith("auto-restart"):
-                if unit.retry_window and moment > count.up_since + unit.retry_window:
+                if moment > self._up_since.pop(name, moment) + unit.retry_window:
                     self.begin_anew(name)
-                count.failures, count.up_since = count.failures + 1, math.inf
+                count.failures += 1
                 self._has_news.set()
                 self._stop_if_spent(name)
         elif new.active in ("activating", "active"):
-            count.up_since, count.ended_at, count.is_excused = min(count.up_since, moment), -math.inf, False
+            count.ended_at, count.is_excused = -math.inf, False
         elif new.active == "failed" and old.active not in ("failed", "inactive") and unit.is_never_restarted:
             count.ended_at = moment
             self._excuse(name)

@@ -14,7 +14,7 @@ from ..leader.records import ClusterRecords
 
 def _list_migrations(records: ClusterRecords, *applications: str) -> Iterator[Unit]:
     own = (one for one in records.units.values() if one.application in applications)
-    return (one for one in own if one.is_job and one.desired == LAUNCHED and not one.is_global)
+    return (one for one in own if one.is_job and one.desired == LAUNCHED)
 
 
 def list_pending(records: ClusterRecords, *applications: str) -> set[str]:
@@ -51,9 +51,8 @@ def list_applied(records: ClusterRecords, application: str) -> dict[str, str]:
 
 def list_undone(records: ClusterRecords, application: str, applied: Mapping[str, str]) -> dict[str, int]:
     """Return the revision of each migration that a copy with the ``applied`` ones lacks, by its unit."""
-    return {
-        one.name: one.revision for one in _list_migrations(records, application) if applied.get(one.name) != one.hash
-    }
+    single = (one for one in _list_migrations(records, application) if not one.is_global)
+    return {one.name: one.revision for one in single if applied.get(one.name) != one.hash}
 
 
 def find_settled_release(records: ClusterRecords, application: str) -> str:
