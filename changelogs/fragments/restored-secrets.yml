@@ -1,15 +1,11 @@
 ---
-breaking_changes:
-  - >-
-    restore - On a cluster that does not run the application, the restore of another cluster's whole backup also deploys the project's
-    folder. Set the secrets that are to differ before the restore. A ``flotilla up`` after it changes nothing.
 minor_changes:
   - >-
     Backups - each backup holds the release and the application's secrets, under the repository's password. On a new cluster
-    ``flotilla restore`` needs only the project's folder and what opens the repository.
+    ``flotilla restore`` and ``flotilla up`` need only the project's folder and what opens the repository.
 bugfixes:
   - >-
-    restore - The password of a database goes back with its data, and the services start with it. Other secrets keep their values.
+    restore - The password of a database goes back with its data, and the services start with it. No other secret gets an older value.
     The plan names both kinds, and ``secret set --previous`` gives the other value.
   - >-
     restore - With two clusters that share a ``target``, it could take the other one's backup. A backup now records its cluster.

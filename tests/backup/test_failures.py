@@ -91,7 +91,10 @@ def test_a_repository_that_is_gone_full_or_damaged_costs_no_row(saved: Shop, ser
     assert not saved.records()["shop_data"]["last_backup"]
     saved.flotilla("secret", "set", "DB_PASSWORD=first-login", "API_KEY=first-key")
     db = {**NOTES["db"], "environment": {"PASSWORD": "${DB_PASSWORD}", "KEY": "${API_KEY}"}}
-    saved.describe({"db": db}, backup={**server.settings, "target": f"{server.settings['target']}/other"})
+    client = {**IDLE, "environment": {"PASSWORD": "${DB_PASSWORD}"}, "depends_on": ["db"]}
+    saved.describe(
+        {"db": db, "client": client}, backup={**server.settings, "target": f"{server.settings['target']}/other"}
+    )
     saved.up()
     saved.flotilla("backup")
     look = "cat /data/rows; echo $PASSWORD $KEY"
@@ -104,8 +107,8 @@ def test_a_repository_that_is_gone_full_or_damaged_costs_no_row(saved: Shop, ser
     saved.flotilla("secret", "rm", "--yes", "DB_PASSWORD", "API_KEY")
     saved.lab.etcdctl(f"del {Keys().cluster}")  # it is a new cluster now
     assert "of another cluster" in saved.flotilla("restore", "--yes")
+    saved.up()
     assert saved.sh("db", look).split() == ["first", "second", "first-login", "first-key"]
-    assert "up to date" in saved.up()
     assert not any("first-login" in text for text in saved.lab.on_all("journalctl --output=cat").values())
     saved.flotilla("down", "--volumes", "--yes")
     saved.flotilla("secret", "rm", "--yes", "DB_PASSWORD", "API_KEY")

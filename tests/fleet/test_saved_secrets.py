@@ -4,6 +4,7 @@
 """The release and the secrets in a backup, and whose backup a restore takes; machines only pretend to copy."""
 
 import json
+import re
 import time
 from collections import Counter
 from dataclasses import replace
@@ -13,13 +14,16 @@ from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
 
-from flotilla.etcd import op_delete
+from flotilla.cli.fleetctl.main import main as fleetctl
+from flotilla.etcd import op_delete, op_put
 from flotilla.fleetd.protection.clusters import mark_owners
 from flotilla.fleetd.releases.secrets import SecretStore
 from flotilla.messages.protection import Backup, BackupList, SavedVolume
 from flotilla.messages.volumes import Volume
 from flotilla.node.backups import choose_expired
 from flotilla.spec.deployment import Deployment
+from flotilla.store.model import encode_record
+from flotilla.store.promises import Promiser, Promisers
 
 DB, MIGRATE, WEB = "shop-db@1.service", "shop-migrate.service", "shop-web@1.service"
 BACKUP = {"target": "sftp:b:/b", "password": "${BACKUP_PASSWORD}", "times": "*-02-29", "stop": False}
@@ -63,13 +67,13 @@ def back_up(shop):
     return f"--time={json.loads(shop.ok('backup', 'ls', '--format=json'))[-1]['time']}"
 
 
-def write(shop, **changes):
+def write(shop, ours=None, **changes):
     file = {
         "name": "shop",
         "services": {name: {**service, **changes.get(name, {})} for name, service in SERVICES.items()},
         "volumes": {"data": None, "media": None},
         "secrets": {"API_KEY": {"external": True}},
-        "x-flotilla": {"backup": BACKUP},
+        "x-flotilla": {"backup": BACKUP, **(ours or {})},
     }
     (shop.folder / "compose.yaml").write_text(json.dumps(file))
 
@@ -118,8 +122,9 @@ def test_a_password_stays_with_a_database_that_is_not_restored(saved: Shop) -> N
     assert read_running_password(saved) == "second-db_password"
 
 
-def test_a_service_that_serves_users_logs_in_elsewhere_and_keeps_its_password(saved: Shop) -> None:
-    write(saved, db={"environment": {}})
+@pytest.mark.parametrize("web", [{}, {"ports": []}], ids=["serving users", "a worker"])
+def test_a_service_with_data_that_logs_in_elsewhere_keeps_its_password(saved: Shop, web) -> None:
+    write(saved, db={"environment": {}}, web=web)
     saved.ok("up")
     back_up(saved)
     set_secrets(saved, "second", "DB_PASSWORD")
@@ -186,9 +191,10 @@ def test_a_new_cluster_needs_only_the_folder_and_the_password(saved: Shop, monke
     monkeypatch.setenv("BACKUP_PASSWORD", "first-backup_password")
     assert ("of another cluster" in saved.ok("restore", "--dry-run"), read_words(saved)) == (True, {})
     said = saved.ok("restore", "--yes")
-    assert ("API_KEY, DB_PASSWORD, MAIL_PASSWORD" in said, "another cluster, with core-a, has" in said) == (True, True)
+    assert ("API_KEY, DB_PASSWORD, MAIL_PASSWORD" in said, "run 'flotilla up'" in said) == (True, True)
+    assert not saved.cluster.units(), "the folder may have only been meant to say where the backups are"
+    assert "another cluster, with core-a, has" in saved.ok("up")
     assert (read_running_password(saved), WEB in saved.cluster.running()) == ("first-db_password", True)
-    assert "up to date" in saved.ok("up")
 
 
 def test_what_a_new_cluster_has_generated_gives_way_and_what_was_given_stays(saved: Shop) -> None:
@@ -199,23 +205,66 @@ def test_what_a_new_cluster_has_generated_gives_way_and_what_was_given_stays(sav
     assert read_words(saved) == dict(zip(NAMES, ("first", "first", "given", "given"), strict=True))
 
 
-def test_a_restore_takes_the_newest_backup_of_its_own_cluster(saved: Shop) -> None:
+def read_restored_time(shop):
+    return shop.cluster.run(shop.cluster.api.volumes.read_records()).get_protection("shop").ended["restore"].plan.time
+
+
+def test_a_restore_takes_the_newest_backup_of_its_own_cluster_or_the_one_that_is_named(saved: Shop) -> None:
     own = saved.cluster.backups[-1]
-    saved.cluster.backups.append(replace(own, time=time.time(), cluster="other", host="staging-1"))
+    volumes = tuple(replace(volume, id=f"{volume.id}-other") for volume in own.volumes)
+    other = replace(own, time=time.time(), volumes=volumes, cluster="other", host="staging-1")
+    saved.cluster.backups.append(other)
     assert saved.ok("backup", "ls").count("another cluster's, with staging-1") == 1
-    assert "another cluster" not in saved.ok("restore", "--yes")
-    records = saved.cluster.run(saved.cluster.api.volumes.read_records())
-    assert records.get_protection("shop").ended["restore"].plan.time == own.time
+    said = saved.ok("restore", "--yes")
+    assert ("is of another cluster" in said, read_restored_time(saved)) == (False, own.time)
+    (advice,) = re.findall("staging-1, has a newer backup: .* (--time=.*)\\.", said)
+    assert "is of another cluster" in saved.ok("restore", "--yes", advice)
+    assert read_restored_time(saved) == other.time
     assert "warning: another cluster, with staging-1" in saved.ok("backup")
     assert "warning" not in saved.ok("backup")
 
 
-def test_an_older_backup_is_known_by_its_volumes_and_none_of_another_cluster_expires() -> None:
-    kinds = [("", "lost"), ("", "id"), ("other", "id"), ("this", "id"), ("this", "id")]
+def test_a_cluster_from_an_old_snapshot_of_etcd_takes_its_newest_backup_and_newer_secrets(saved: Shop) -> None:
+    """The snapshot is from before the cluster had an id, and before a key was changed."""
+    cluster, store = saved.cluster, SecretStore(saved.cluster.store.files)
+    cluster.backups[:] = [replace(backup, cluster="", saved_release="") for backup in cluster.backups]
+    earlier = cluster.run(store.read("shop"))[0]
+    set_secrets(saved, "second", "API_KEY")
+    back_up(saved)
+    cluster.run(store.write("shop", earlier, cluster.run(store.read("shop"))[1]))
+    cluster.run(cluster.store.etcd.txn([], [op_delete(cluster.store.keys.cluster)]))
+    assert "another cluster" not in saved.ok("restore", "--yes")
+    assert read_restored_time(saved) == cluster.backups[-1].time
+    assert (read_words(saved)["API_KEY"], read_words(saved, previous=True)["API_KEY"]) == ("second", "first")
+
+
+def test_a_backup_is_known_by_its_volumes_and_none_of_another_cluster_expires() -> None:
+    kinds = [("", "lost"), ("", "id"), ("other", "its"), ("before a restore of etcd", "id"), *[("this", "id")] * 2]
     backups = [
         Backup(number, volumes=(SavedVolume("data", "m", volume),), number=number, cluster=cluster)
         for number, (cluster, volume) in enumerate(kinds)
     ]
     marked = mark_owners(BackupList(tuple(backups)), "this", [Volume("data", "m", id="id")])
-    assert [backup.is_own for backup in marked.backups] == [None, True, False, True, True]
-    assert [backup.number for backup in choose_expired(backups, 9)] == [1, 3]
+    assert [backup.is_own for backup in marked.backups] == [None, True, False, True, True, True]
+    assert [backup.number for backup in choose_expired(backups, 9)] == [1, 3, 4]
+
+
+def test_a_restore_goes_on_once_a_lost_machine_and_its_standby_are_drained(saved: Shop) -> None:
+    cluster, beside_db = saved.cluster, {"standby": "1m"}
+    write(saved, {"db": beside_db, "web": beside_db})
+    saved.ok("up")
+    back_up(saved)
+    set_secrets(saved, "second", "DB_PASSWORD")
+    (copy,) = (row for row in cluster.run(cluster.api.volumes.read_records()).snapshots.values() if row.is_copy)
+    lost = [machine for machine in cluster.machines if machine.id in (copy.source, copy.machine)]
+    (left,) = (machine for machine in cluster.machines if machine not in lost)
+    promisers = encode_record(Promisers({DB: Promiser("shop", copy.machine)}))
+    cluster.run(left.etcd.txn([], [op_put(left.keys.promisers(copy.source), promisers)]))
+    for machine in sorted(lost, key=lambda machine: machine.id == copy.source):
+        cluster.run(machine.die())
+    wait("their absence", SECONDS, lambda: len(cluster.run(cluster.api.machines())) == 1, pause=0.1)
+    (advice,) = re.findall("'fleetctl (drain .*?)'", saved.refused("restore", "--yes"))
+    assert (fleetctl(advice.split()), DB in left.systemd.active) == (0, False)
+    said = saved.refused("restore", "--yes")  # one machine is left, and none for a new standby
+    assert ("count as switched off" in said, "shop runs, but its standby copy fails" in said) == (True, True)
+    assert ({DB, WEB} <= left.systemd.active.keys(), read_running_password(saved)) == (True, "first-db_password")

@@ -248,15 +248,14 @@ def _list_parts(backups: Sequence[Backup]) -> set[str]:
 def choose_expired(backups: Sequence[Backup], keep_from: float) -> list[Backup]:
     """Return those of the backups, the oldest first, that no restore to a time after ``keep_from`` needs.
 
-    The last backup of each volume stays, and its last one without a doubt. So do those of another cluster, and all
-    that share no volume with the newest: they are of data that the application has lost.
+    The last backup of each volume stays, and its last one without a doubt. So do all that share no volume with the
+    newest: they are of data that the application has lost, or of another cluster.
     """
 
     def identify(backup: Backup) -> dict[object, bool]:
         return {one.id or (one.machine, one.name): bool(one.doubt) for one in backup.volumes}
 
-    of_cluster = (backup for backup in backups if backup.cluster in ("", backups[-1].cluster))
-    own = [backup for backup in of_cluster if identify(backup).keys() & identify(backups[-1])]
+    own = [backup for backup in backups if identify(backup).keys() & identify(backups[-1])]
     last = {key: one.number for one in own for key in identify(one)}
     last |= {(key,): one.number for one in own for key, has_doubt in identify(one).items() if not has_doubt}
     return [one for one in [one for one in own if one.time <= keep_from][:-1] if one.number not in last.values()]

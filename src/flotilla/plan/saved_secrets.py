@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Which secrets a backup holds, and which of them a restore sets. Pure.
 
-A database keeps its password in its data, so that goes back with them. No other value that the cluster has is replaced:
+A database keeps its password in its data, so that goes back with them. No other value gives way to an older one:
 it may have been changed because it has leaked, or be checked by somebody else, who knows only the new one.
 """
 
@@ -84,14 +84,20 @@ def _is_password(service: Service, templates: Mapping[str, Deployment], name: st
     return bool(PASSWORD.search(labels)) and not _OF_OTHERS.search(labels)
 
 
-def _list_databases(writers: Collection[Service], deployment: Deployment, routed: Collection[str]) -> list[Service]:
-    """Return the writers that check their password. One that serves users, or waits for another, logs in with it."""
+def _list_databases(
+    writers: Collection[Service], users: Collection[Service], deployment: Deployment, routed: Collection[str]
+) -> list[Service]:
+    """Return the writers that check a password, and do not log in with it elsewhere.
+
+    Their image tells that; or another user of the password waits for them, and no route leads to their data.
+    """
     served = {volume for service in deployment.services if service.name in routed for volume in own_data(service)}
+    awaited = {name for user in users for name in order.find_needed(user, deployment.services)}
     names = {service.name for service in writers}
     return [
         service
         for service in writers
-        if (_DATABASE.search(service.image) or served.isdisjoint(own_data(service)))
+        if (_DATABASE.search(service.image) or (service.name in awaited and served.isdisjoint(own_data(service))))
         and not (service.ends or names.intersection(order.find_needed(service, deployment.services)))
     ]
 
@@ -107,9 +113,9 @@ def collect(known: Secrets, release: Release, templates: Mapping[str, Deployment
     for name in sorted(known.secrets.keys() - release.secrets.get(secret_uses.BACKUP, {}).keys()):
         kept = filter(None, (known.secrets[name], known.previous.get(name)))
         if secret := next((value for value in kept if versions.get(name, value.version) == value.version), None):
-            users = (service for service in deployment.services if name in release.secrets.get(service.name, ()))
+            users = [service for service in deployment.services if name in release.secrets.get(service.name, ())]
             writers = [user for user in users if own_data(user) and _is_password(user, templates, name)]
-            databases = _list_databases(writers, deployment, routed)
+            databases = _list_databases(writers, users, deployment, routed)
             volumes = {volume for service in databases or writers for volume in own_data(service)}
             saved[name] = SavedSecret(secret, tuple(sorted(volumes)), bool(databases))
     return SavedSecrets(saved)
@@ -124,6 +130,13 @@ def _has_newest_as_previous(known: Secrets, name: str, coming: Secret) -> bool:
     """Whether an earlier restore has made the newest value the previous one. Perhaps no backup has it, so it stays."""
     previous = known.previous.get(name)
     return bool(known.secrets[name].is_restored and previous and previous.value != coming.value)
+
+
+def _gives_way(present: Secret, saved: Secret, is_foreign: bool, has_its_data: bool) -> bool:
+    """Whether a value cannot have replaced that of a backup, and so is no answer to a leak."""
+    if is_foreign:
+        return present.is_generated and not present.is_restored and has_its_data
+    return present.time < saved.time  # the cluster was rebuilt from an older snapshot of etcd
 
 
 def choose(saved: SavedSecrets, known: Secrets, now: Release, volumes: Collection[str], is_foreign: bool) -> Choice:
@@ -144,8 +157,7 @@ def choose(saved: SavedSecrets, known: Secrets, now: Release, volumes: Collectio
             missing += [] if now.description else [name]
         elif present.value == entry.secret.value:
             returning += [name] if goes_back and name in outdated else []
-        # what this cluster has generated for another's data has replaced nothing that has leaked
-        elif goes_back or (is_foreign and present.is_generated and not present.is_restored and all(restored)):
+        elif goes_back or _gives_way(present, entry.secret, is_foreign, all(restored)):
             returning.append(name)
         elif any(restored) or not entry.is_of_database:
             staying.append(name)

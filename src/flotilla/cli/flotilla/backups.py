@@ -10,14 +10,11 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
-from functools import partial
 
 from ...client.session import err, out, tell
 from ...deploy import data_operations, operations
-from ...deploy.application import Application, list_secret_names
-from ...deploy.apply import apply
+from ...deploy.application import list_secret_names
 from ...deploy.backup_settings import read_backup_settings
-from ...deploy.build import stream_build
 from ...deploy.data_operations import make_request
 from ...deploy.volumes import list_lost
 from ...messages.errors import CtlError, UsageError
@@ -27,8 +24,6 @@ from ...messages.volumes import BACKUP, STANDBY, VolumeStatus, advise_on_loss, s
 from ...plan.render.files import build_backup_file
 from ..fleetctl.times import parse_time
 from .context import Context, confirm
-from .progress import Progress
-from .releases import describe_outcome, read_options
 from .show import print_records
 
 
@@ -103,33 +98,16 @@ def parse_until(text: str, now: datetime) -> int:
     return int((datetime.fromtimestamp(seconds) + timedelta(days=1)).timestamp()) - 1
 
 
-def _deploy(context: Context) -> None:
-    """Deploy the project as ``up`` does.
-
-    The backup's own description is not run: it names built images that only the lost cluster has had, and whoever can
-    write to the repository could have any container started by it.
-    """
-    cluster = context.cluster
-    options = replace(read_options(context), builder=partial(stream_build, context.session.client))
-    try:
-        outcome = apply(Application.read(context.sources, cluster), cluster, options, Progress(context.name, options))
-    except CtlError as error:
-        raise CtlError(f"{error}\nThe data and secrets are back: remove that cause, and run 'flotilla up'") from None
-    addresses = outcome.try_addresses(cluster, dry_run=False)
-    out("\n".join([*(address.message for address in addresses), describe_outcome(context.name, outcome)]))
-
-
 def _restore(context: Context, request: OperationRequest) -> None:
     plan = data_operations.fetch_restore_plan(context.cluster, request)
-    deploys = request.settings and plan.is_foreign and not request.volumes
-    err("\n".join([*plan.lines, *([f"{context.name} is then deployed from this folder."] if deploys else [])]))
+    err("\n".join(plan.lines))
     if context.arguments.dry_run:
         out("Dry run: nothing was changed.")
         return
     confirm(context, "Restore?")
     run_operation(context, request.pin(plan))
-    if deploys:
-        _deploy(context)
+    if request.settings:
+        out(f"{context.name} is not deployed: run 'flotilla up'.")
 
 
 def _restore_lost(statuses: Sequence[VolumeStatus], restore: Callable[[str], None]) -> None:

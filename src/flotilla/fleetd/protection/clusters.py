@@ -3,7 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Tells this cluster's backups from those of another one that uses the same repository.
 
-A cluster has a random id in etcd, so one that is rebuilt from a snapshot of etcd is the same.
+A cluster has a random id in etcd from its first backup on. Older backups name none, and a cluster that is rebuilt from
+an older snapshot of etcd gets another. The random ids of their volumes tell that those backups are its own.
 """
 
 from __future__ import annotations
@@ -32,13 +33,11 @@ async def ensure_id(client: e.Etcd, keys: Keys) -> str:
 
 
 def mark_owners(listing: BackupList, cluster: str, volumes: Collection[Volume]) -> BackupList:
-    """Return a list in which each backup says whether it is this cluster's, as far as that is known. Pure.
-
-    One that names no cluster is known only by the volumes that the cluster still has.
-    """
+    """Return a list in which each backup says whether it is this cluster's, as far as that is known. Pure."""
 
     def mark(backup: Backup) -> Backup:
-        is_own = backup.cluster == cluster if backup.cluster else any(map(backup.has, volumes)) or None
-        return replace(backup, is_own=is_own)
+        if any(map(backup.has, volumes)):
+            return replace(backup, is_own=True)
+        return replace(backup, is_own=backup.cluster == cluster if backup.cluster else None)
 
     return replace(listing, backups=tuple(map(mark, listing.backups)))

@@ -23,7 +23,7 @@ from ...messages.protection import (
     SavedVolume,
 )
 from ...messages.service_names import short_name
-from ...messages.verdict import time_text
+from ...messages.verdict import format_iso_time, time_text
 from ...messages.volumes import BACKUP, STANDBY, StoredSnapshot, Volume, covers, format_aside_label, is_folder
 from ...spec.deployment import Deployment
 from ...store.model import LAUNCHED
@@ -65,7 +65,7 @@ def find_newest(backups: Sequence[Backup]) -> Backup:
 def choose_backup(listing: BackupList, request: OperationRequest, settings: str, newest: Backup | None) -> Copy:
     """Return the newest backup until the request's time. Times are listed in whole seconds. Raises RefusedError.
 
-    Another cluster's is taken only if this one has none until then.
+    Another cluster's is taken only if this one has none until then, or if the request gives its very second.
 
     :param newest: the last one that the cluster has made, if it knows of any
     """
@@ -83,11 +83,13 @@ def choose_backup(listing: BackupList, request: OperationRequest, settings: str,
             f"{name} has no backup until {time_text(request.until)}; the oldest is of {time_text(backups[0].time)}:"
             f" give a later time, from 'flotilla -p {name} backup ls'"
         )
-    backup = find_newest(earlier)
+    backup = find_newest([named for named in earlier if int(named.time) == int(request.until)] or earlier)
     plan = RestorePlan(BACKUP, name, time=backup.time, settings=settings, saved_release=backup.saved_release)
     if backup.is_own is False:
-        line = f"This cluster has no backup of its own to take. That one is of another cluster, with {backup.host}."
-        plan = replace(plan, is_foreign=True, lines=(line,))
+        plan = replace(plan, is_foreign=True, lines=(f"The backup is of another cluster, with {backup.host}.",))
+    elif (last := earlier[-1]).is_own is False and int(last.time) > int(backup.time):
+        advice = f"to take that, give --time={format_iso_time(last.time)}"
+        plan = replace(plan, lines=(f"Another cluster, with {last.host}, has a newer backup: {advice}.",))
     return Copy(plan, [(one.name, one) for one in backup.volumes], listing.local_to, backup.migrations)
 
 

@@ -53,8 +53,8 @@ def explain(plan: RestorePlan, choice: Choice) -> Iterator[str]:
         yield f"The cluster gets these secrets from that backup: {', '.join(choice.missing)}."
     for name in choice.returning:
         yield (
-            f"The secret {name} goes back to its value in that backup, which these data need; if that has leaked,"
-            f" change it again. 'flotilla -p {plan.application} secret set --previous {name}' gives the newest one."
+            f"The secret {name} goes back to its value in that backup; if that has leaked, change it again."
+            f" 'flotilla -p {plan.application} secret set --previous {name}' gives the cluster's own again."
         )
 
 
