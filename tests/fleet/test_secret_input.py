@@ -64,6 +64,7 @@ def test_a_key_is_the_same_by_each_way(shop: Shop, monkeypatch: pytest.MonkeyPat
 def test_a_damaged_value_is_refused_with_the_cause(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     shop.write(1)
     causes = {"\ufeffa": "byte order mark", "a\r": "carriage return", KEY[:35]: "beginning of a key", "\udcfc": "UTF-8"}
+    causes[KEY.replace("\n", "\r\n")] = "save its file with LF line ends"
     for value, cause in causes.items():
         assert cause in shop.refused("secret", "set", f"A={value}")
     (shop.folder / ".env").write_text("A=grün\r\n", "cp1252")

@@ -16,7 +16,7 @@ def _find_damage(value: str) -> str:
     """Return what shows that a value is not as its user means it, with the fix; "" if nothing does."""
     if value.startswith("\ufeff"):
         return "begins with a byte order mark: save its file as UTF-8 without one"
-    if value.endswith("\r"):
+    if value.endswith(("\r", f"{_SSH_KEY_END}\r\n")):  # ssh cannot read a key with CRLF
         return "ends with a carriage return: save its file with LF line ends"
     if value.startswith("-----BEGIN ") and "-----END " not in value:
         return "is only the beginning of a key or certificate: give the whole file, as in 'secret set NAME <FILE'"
