@@ -247,7 +247,8 @@ def test_a_drain_waits_for_a_backup_and_its_pause(saved: Shop, held) -> None:
 
 
 def test_a_move_says_that_it_waits_for_a_backup(saved: Shop) -> None:
-    assert "backup" not in saved.ok("volume", "move", "--dry-run", "shop_data")
+    plan = saved.ok("volume", "move", "--dry-run", "shop_data")
+    assert ("backup" in plan, "db-1, reader-1 will run" in plan) == (False, True)
     with holding(saved, "backup", SAVE):
         saved.cluster.call(lambda: asyncio.get_running_loop().call_later(20, saved.cluster.held.clear))
         assert "The move waits for the end of a backup" in saved.ok("volume", "move", "shop_data")

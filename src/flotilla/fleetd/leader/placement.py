@@ -106,7 +106,8 @@ class Placement:
         """Return the names of these units, of those that have to run beside them, and so on."""
         found = list(names)
         for leader in found:
-            found += [name for name, one in self.given.units.items() if leader in one.needs.peers and name not in found]
+            followers = (one for one in self.given.units.values() if leader in one.needs.peers)
+            found += [one.name for one in followers if one.desired != INACTIVE and one.name not in found]
         return found
 
     def _keep_unmoved(self) -> None:
