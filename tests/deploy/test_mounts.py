@@ -228,6 +228,32 @@ def test_an_update_is_neither_refused_nor_sent_to_an_older_folder(plan_as_before
     assert options(service_plan([web("/etc/pihole:/d", image="y")], **there, reports=reports), "Data") == []
 
 
+@pytest.mark.parametrize("machines", [(), ("one", "two")])
+def test_replicas_that_run_apart_keep_their_failover(plan_as_before, machines):
+    service = web("/var/log/shop:/l", replicas=2)
+    there = running(plan_as_before([service]), "one", "two")
+    updated = service_plan([{**service, "image": "y"}], **there, reports=having("/var/log/shop", *machines))
+    assert (options(updated, "Data"), options(updated, "Sticky")) == ([], [])
+
+
+@pytest.mark.parametrize(("written", "more"), [(["/etc/pihole:/d"], {}), ([], {"constraints": {"sticky": True}})])
+def test_a_path_that_is_read_takes_no_service_away_from_its_files(plan_as_before, written, more):
+    service = web("/srv/media:/m:ro", *written, **more)
+    there = running(plan_as_before([service]), "one")
+    reports = [*having("/etc/pihole", "one")[:1], *having("/srv/media", "two")[1:2], report("three", unreachable="no")]
+    assert options(service_plan([{**service, "image": "y"}], **there, reports=reports), "MachineIn") == []
+
+
+@pytest.mark.parametrize(
+    ("mount", "key", "value"), [("/etc/a:/a", "Data", "/etc/a"), ("/etc/a:/a:ro", "MachineIn", "one")]
+)
+def test_the_only_machine_is_not_taken_for_those_that_join_later(mount, key, value):
+    reports = having("/etc/a", "one")
+    there = running(service_plan([web(mount)], reports=reports[:1]), "one")
+    assert service_plan([web(mount)], **there, reports=reports[:1]).plan.changes == ()
+    assert options(service_plan([web(mount, image="y")], **there, reports=reports), key) == [value]
+
+
 def test_a_standby_is_not_refused_for_a_folder_of_logs():
     plan = service_plan([web("db:/db", "/var/log/shop:/l", standby="1m")], reports=having())
     assert options(plan, "Data") == ["db"]

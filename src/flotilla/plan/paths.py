@@ -51,6 +51,12 @@ def _list_paths(service: Service) -> dict[str, bool]:
     return paths
 
 
+def _may_have_files(service: Service) -> bool:
+    """Return whether a service may have files on its machine that are not known as data."""
+    written = (path for path, is_writable in _list_paths(service).items() if is_writable)
+    return bool(service.constraints.sticky) or any(path not in service.paths for path in written)
+
+
 class _PathPlanner:
     def __init__(
         self, deployment: Deployment, before: Deployment, state: ClusterState, reports: Sequence[MachineReport]
@@ -65,13 +71,23 @@ class _PathPlanner:
     def _list_filled(self, path: str) -> set[str]:
         return {machine for machine, answer in self._answers.items() if path in answer.volumes}
 
+    def _is_common(self, path: str) -> bool:
+        """Return whether all machines have files at a path. A single one says nothing of those that join later."""
+        return self._is_complete and len(self._answers) > 1 and self._list_filled(path) == self._answers.keys()
+
+    def _list_machines(self, services: Collection[str]) -> set[str]:
+        """Return the machines on which the services of these names run, or have run last."""
+        return {unit.last_machine for unit in self._state.own_units if unit.service in services} - {""}
+
     def _may_become_data(self, path: str) -> bool:
-        """Return whether a folder that running services have can be their data, with none of them moving for it."""
+        """Return whether a folder that running services have can be their data, with none of them moving for it.
+
+        Replicas on several machines have never seen the same files there, and would only lose their failover.
+        """
         services = self._before.services
         users = {service.name for service in services if any(covers(path, other) for other in _list_paths(service))}
-        machines = {unit.last_machine for unit in self._state.own_units if unit.service in users} - {""}
-        filled = self._list_filled(path)
-        is_in_place = (len(users) < 2 or len(machines) < 2) and (not filled or machines <= filled)
+        machines, filled = self._list_machines(users), self._list_filled(path)
+        is_in_place = len(machines) < 2 and (not filled or machines <= filled)
         return not users or (is_in_place and self._is_complete and not self._index.named(path))
 
     def _judge_writable(self, path: str, service: Service) -> PathKind | None:
@@ -87,7 +103,7 @@ class _PathPlanner:
         if not self._answers:
             return None
         if self._list_filled(path) == self._answers.keys():
-            return PathKind.COMMON if self._is_complete else None
+            return PathKind.COMMON if self._is_common(path) else None
         if any(path in answer.system for answer in self._answers.values()):
             return PathKind.SOUGHT
         return PathKind.DATA if self._may_become_data(path) else None
@@ -96,8 +112,7 @@ class _PathPlanner:
         if service.is_global or self._has_standby:  # the checks of a standby look for its paths
             return PathKind.COMMON
         self.plan.asked.add(path)
-        is_everywhere = self._is_complete and self._list_filled(path) == self._answers.keys()
-        return PathKind.COMMON if is_everywhere else PathKind.SOUGHT
+        return PathKind.COMMON if self._is_common(path) else PathKind.SOUGHT
 
     def judge(self, service: Service) -> Service:
         """Return a service with the kinds of its paths."""
@@ -156,10 +171,11 @@ class _PathPlanner:
         units = {service.unit("1") for service in group}
         follows_other = any(service.constraints.machine_of not in ("", *units) for service in group)
         needs = [(service.name, *need) for service in group for need in self._list_needs(service)]
+        staying = self._list_machines([service.name for service in group if _may_have_files(service)])
         allowed: set[str] | None = None
         for name, path, is_required, having in sorted(needs, key=lambda need: not need[2]):
             narrowed = having if allowed is None else allowed & having
-            if self._fits(group, narrowed) and (is_required or not follows_other):
+            if self._fits(group, narrowed) and (is_required or (staying <= narrowed and not follows_other)):
                 allowed = narrowed
             elif is_required:
                 where = f"exists only on {', '.join(sorted(having))}" if having else "is on no machine that answered"
