@@ -118,17 +118,18 @@ def test_the_machine_of_a_database_takes_its_snapshot_before_that_of_the_uploads
 
 def test_a_backup_follows_the_first_release_and_each_change_of_dump_or_target(saved: Shop) -> None:
     assert saved.cluster.backups[0].volumes[0].id
-    deploy(saved, {**SERVICES, "site": {"image": "site:2"}}, backup={**BACKUP, "keep": "3d"})
+    longer = {**BACKUP, "keep": "30d"}
+    deploy(saved, {**SERVICES, "site": {"image": "site:2"}}, backup=longer)
     assert count_backups_soon(saved) == 1
     saved.cluster.failures = {SAVE: "the dump has failed"}
-    deploy(saved, db={"dump": {"/data": "wrong"}})
+    deploy(saved, db={"dump": {"/data": "wrong"}}, backup=longer)
     assert wait("the notice", SECONDS, saved.list_data_notices) == [
         "shop: the backup has failed: core-a: the dump has failed"
     ]
     saved.cluster.failures = {}
-    deploy(saved, db={"dump": "postgres"})
+    deploy(saved, db={"dump": "postgres"}, backup=longer)
     assert (count_backups_soon(saved), saved.list_data_notices()) == (2, [])
-    deploy(saved, db={"dump": "postgres"}, backup={**BACKUP, "target": "sftp:c:/c"})
+    deploy(saved, db={"dump": "postgres"}, backup={**longer, "target": "sftp:c:/c"})
     assert count_backups_soon(saved) == 3
 
 
