@@ -16,6 +16,11 @@ breaking_changes:
   - >-
     ``flotilla down`` and ``state: absent`` keep history and certificates for 90 days, so the numbers of releases go on. ``down -v``
     removes them, and also works after a ``down``.
+  - >-
+    Secrets - after ``down``, changing or removing the password of the backups needs ``--accept-loss protection:backup.password``, or
+    ``accept_losses`` of the module ``application_secret``.
 minor_changes:
+  - Rollbacks - one after ``down`` brings the application back.
+  - HTTPS - a CA's certificate for a host name that is no longer served is kept until it expires, so its return asks for no new one.
   - Deployments - the plan, ``--format json`` and the module ``deploy`` list the accepted ``losses``.
   - Rollbacks - one to a renamed volume can be accepted with ``--accept-loss``.

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import typing as t
-from dataclasses import replace
 
 from ..plugin_utils._application import ApplicationAction, Values, describe_release
 
@@ -16,7 +15,7 @@ from ...src.flotilla.deploy import operations
 from ...src.flotilla.deploy.apply import Options
 from ...src.flotilla.deploy.follow import Observer
 from ...src.flotilla.messages.errors import CtlError
-from ...src.flotilla.messages.service_names import require_application
+from ...src.flotilla.messages.service_names import require_history
 
 
 class _Agreeing(Observer):
@@ -31,10 +30,9 @@ class ActionModule(ApplicationAction):
         if asked["release"] is not None and asked["release"] < 1:
             raise CtlError(f"release is {asked['release']}: give a number from 'flotilla history', or leave it out")
         state, observer = (
-            require_application(cluster.state(asked["application"])),
+            require_history(cluster.state(asked["application"])),
             _Agreeing() if asked["force"] else Observer(),
         )
-        options = replace(options, policy=replace(options.policy, accept_losses=tuple(asked["accept_losses"])))
         outcome = operations.roll_back(cluster, state, asked["release"] or 0, options, observer)
         result = describe_release(outcome)
         return {**result, "changed": result["changed"] or outcome.status is not None}

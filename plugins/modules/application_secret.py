@@ -39,6 +39,13 @@ options:
     type: list
     elements: str
     default: []
+  accept_losses:
+    description:
+      - The losses with which the task goes on, by the names that its refusal gives. There is one,
+        V(protection:backup.password), for the password of the backups that a removed application has left.
+    type: list
+    elements: str
+    default: []
   wait:
     description: Whether to wait for the end of the release's watch. The task always waits until all replicas are up.
     type: bool

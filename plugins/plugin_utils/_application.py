@@ -105,5 +105,5 @@ class ApplicationAction(ClusterAction):
     def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
         if errors := name_errors(asked["application"]):
             raise CtlError("; ".join(errors))
-        policy = Policy(timeout=asked["timeout"])
+        policy = Policy(timeout=asked["timeout"], accept_losses=tuple(asked.get("accept_losses", ())))
         return self.operate(cluster, asked, Options(policy, bool(self._task.check_mode), asked.get("wait", True)))

@@ -114,7 +114,9 @@ def test_certificates_of_hosts_that_come_stay_and_go() -> None:
     mine = [{**SHOP, "host": name, "tls": own(name)} for name in ("stays", "comes")]
     proxy = {"name": "front", "listen": [*mine, *hosts("obtained"), plain]}
     later = service_plan([], proxies=[{**proxy, "acme": ACME}], **after(before))
-    assert later.plan.release.remove_files == ("shop-tls/goes.pem", "shop-tls/plain.pem")
+    assert later.plan.release.remove_files == (), "an authority issues few, so they stay until they expire"
+    gone = service_plan([], **after(later), current=later.plan.release)
+    assert gone.plan.release.remove_files == ("shop-tls/comes.pem", "shop-tls/stays.pem")
     assert later.plan.release.remove_files_on_undo == ("shop-tls/comes.pem",)
     assert [file["name"] for file in later.files] == ["shop-tls/comes.pem"], "a replacement is a step of the release"
 

@@ -5,15 +5,29 @@
 
 import io
 import json
+import os
+import subprocess
 import sys
+import time
+from argparse import Namespace
+from contextlib import closing
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
+from ctl_runner import FLEET
 from shop import Shop, send
+from support.own_certificates import own
 from support.wait import wait
+from support.warm_python import warm_python
 
+from flotilla.cli.flotilla.context import Context
+from flotilla.client.applications import Cluster
 from flotilla.common import protocol
-from flotilla.fleetd.releases import history
+from flotilla.deploy.git_compose import deploy_compose
+from flotilla.fleetd.leader.notices import list_new_failures
+from flotilla.fleetd.releases import history, removal
+from flotilla.messages.errors import CtlError
 from flotilla.messages.releases import DEPLOYED, ROLLED_BACK, Application, ReleaseStatus
 from flotilla.store.files import File
 
@@ -116,3 +130,166 @@ def test_a_history_expires_and_failures_after_down_do_not_push_the_last_good_rel
         left = history.with_new_release(left, ReleaseStatus(changes=("any",)))
         left = history.with_status(left, replace(left.latest, state=ROLLED_BACK))
     assert (left.last_run.number, left.current) == (1, None)
+
+
+def test_a_rollback_after_down_brings_the_last_release_back(shop: Shop) -> None:
+    shop.up(1)
+    shop.up(2, web="ports: ['8080:80']")
+    shop.ok("down")
+    assert "was to remove shop" in shop.refused("rollback", "3")
+    assert "Release 4 of shop is up" in shop.ok("rollback")
+    assert (shop.runs(2), shop.routes()) == (True, [(8080, "shop-web")])
+    shop.ok("down")
+    shop.ok("rollback", "1")
+    assert shop.runs(1)
+    shop.ok("down", "-v")
+    assert "has no application shop" in shop.refused("rollback")
+
+
+def test_a_file_that_was_split_off_without_a_change_is_missed(shop: Shop) -> None:
+    shop.up(1, "worker: {image: worker}")
+    shop.write(1)
+    (shop.folder / "more.yaml").write_text("services: {worker: {image: worker}}")
+    shop.ok("up", "-f", "compose.yaml", "-f", "more.yaml")
+    assert "up to date" in shop.ok("up", "-f", "compose.yaml", "-f", "more.yaml")
+    shop.ok("scale", "web=1")
+    assert "as this deployment lacks more.yaml" in shop.refused("up")
+    assert shop.starts("shop-worker@1.service") == 1
+
+
+def test_a_clone_takes_a_removed_applications_name_only_with_its_history(shop: Shop) -> None:
+    shop.write(1)
+    for name in ("shop", "old"):
+        shop.ok("up", "-p", name)
+    shop.cluster.run(shop.cluster.store.files.put(File("old-tls/old.example.pem", b"pem"), versioned=False))
+    shop.ok("down", "-p", "old")
+    assert "accept the loss history:old" in shop.refused("up", "-p", "old", "--clone=shop")
+    shop.ok("up", "-p", "old", "--clone=shop", "--accept-loss=history:old")
+    assert "no earlier release" in shop.refused("rollback", "-p", "old")
+    assert "old-tls/old.example.pem" not in shop.files()
+    shop.ok("down", "-p", "old", "--yes")
+    assert [key for key in list_keys(shop) if "/old" in key] == []
+
+
+def test_what_failed_before_down_is_not_told_again(shop: Shop) -> None:
+    def count_failures() -> int:
+        return len(list_new_failures(shop.cluster.run(shop.cluster.store.read_records()), {}, time.time())[0])
+
+    shop.up(1)
+    shop.cluster.fail("web:2")
+    shop.write(2)
+    shop.refused("up")
+    shop.ok("down")
+    shop.up(3)
+    assert (count_failures(), shop.notices()) == (0, [])
+    shop.write(2)
+    shop.refused("up")
+    assert count_failures() == 1
+
+
+@pytest.fixture
+def _quick_expiry(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(removal, "EXPIRY_SECONDS", 0.2)
+
+
+@pytest.mark.usefixtures("_quick_expiry")
+def test_the_leader_removes_expired_histories_and_certificates_that_are_not_served(shop: Shop, monkeypatch) -> None:
+    def store(host: str, days: int) -> None:
+        pem = "# from a CA\n" + "".join(own(host, days=days).values())
+        shop.cluster.run(shop.cluster.store.files.put(File(f"shop-tls/{host}.pem", pem.encode()), versioned=False))
+
+    def list_hosts() -> list[str]:
+        return sorted(Path(name).stem for name in shop.files() if name.startswith("shop-tls/"))
+
+    listen = [{"host": "served", "target": 80, "tls": own("served")}]
+    file = {"name": "shop", "services": {"web": {"image": "web"}}, "x-flotilla": {"web": {"listen": listen}}}
+    (shop.folder / "compose.yaml").write_text(json.dumps(file))
+    shop.ok("up")
+    for host, days in (("served", -1), ("good", 1), ("worn", -1)):
+        store(host, days)
+    wait("one to go", 30, lambda: list_hosts() == ["good", "served"])
+    shop.ok("down")
+    wait("the other", 30, lambda: list_hosts() == ["good"])
+    monkeypatch.setattr(history, "REMOVED_SECONDS", -1)
+    wait("the history", 30, lambda: list_keys(shop) == [])
+
+
+def test_the_password_of_the_backups_that_down_leaves_goes_only_by_name(shop: Shop) -> None:
+    backup = {"target": "sftp:b:/b", "password": "${WORD}", "environment": {"KEY": "${KEY}"}, "times": "*-02-29"}
+    services = {"db": {"image": "db", "volumes": ["data:/data"]}}
+    file = {"name": "shop", "services": services, "volumes": {"data": {}}, "x-flotilla": {"backup": backup}}
+    (shop.folder / "compose.yaml").write_text(json.dumps(file))
+    shop.ok("secret", "set", "WORD=first", "KEY=first")
+    shop.ok("up")
+    shop.await_operation()
+    assert "WORD is used by backup" in shop.refused("secret", "rm", "--yes", "WORD")
+    shop.ok("down")
+    shop.ok("secret", "set", "WORD=first", "KEY=second")
+    for words in (["set", "WORD=second"], ["rm", "--yes", "WORD"]):
+        assert "accept the loss protection:backup.password" in shop.refused("secret", *words)
+    assert send(shop, "PATCH", "/applications/shop/secrets", {"remove": ["WORD"]}, protocol.OURS)[0] == 422
+    shop.ok("secret", "set", "WORD=second", "--accept-loss=protection:backup.password")
+    shop.ok("secret", "set", "--previous", "WORD")
+    shop.ok("secret", "rm", "WORD", "--accept-loss=protection:backup.password")
+
+
+def test_the_git_job_accepts_by_name_and_returns_from_a_failed_commit_unasked(shop: Shop) -> None:
+    def deploy(version: int, port: str, **more: object) -> None:
+        shop.write(version, web=f"ports: ['{port}:80']")
+        variables = {"compose": ".", "service_application": "shop", "service_monitor": 0, "service_rollback": False}
+        with closing(Context(Namespace())) as context:
+            deploy_compose(Cluster(context.session), variables | more, shop.folder, "abc")
+
+    deploy(1, "127.0.0.1:8080")
+    with pytest.raises(CtlError, match="accept the loss guard:8080"):
+        deploy(1, "8080")
+    deploy(1, "8080", service_accept_losses=["guard:8080"])
+    shop.cluster.fail("web:2")
+    with pytest.raises(CtlError, match="failed"):
+        deploy(2, "127.0.0.1:8080")
+    with pytest.raises(CtlError, match="accept the loss guard:8080"):
+        deploy(3, "8080")
+    deploy(1, "8080")
+    assert shop.runs(1)
+
+
+PLAY = """
+- hosts: all
+  gather_facts: false
+  module_defaults:
+    group/flotilla.cluster.fleet: {endpoint: "{{ lookup('env', 'FLEETCTL_ENDPOINT') }}"}
+  tasks:
+    - flotilla.cluster.rollback: {application: shop, release: 1, accept_losses: "{{ item }}"}
+      loop: [[], ["guard:8080"]]
+      ignore_errors: true
+      register: back
+    - ansible.builtin.assert:
+        that: ["'accept the loss guard:8080' in back.results[0].msg", "back.results[1] is changed"]
+    - flotilla.cluster.rollback: {application: shop, release: 2}
+    - flotilla.cluster.deploy: {compose: [compose.yaml], monitor: 0}
+      ignore_errors: true
+      register: refused
+    - ansible.builtin.import_role: {name: flotilla.cluster.service, tasks_from: deploy}
+      vars: {service_compose: [compose.yaml], service_monitor: 0, service_accept_losses: ["guard:8080"]}
+    - ansible.builtin.assert:
+        that: ["'accept the loss guard:8080' in refused.msg", "__service_result.losses == ['guard:8080']"]
+"""
+
+
+def test_modules_and_the_role_accept_by_name(shop: Shop) -> None:
+    shop.up(1, web="ports: ['8080:80']")
+    shop.up(2, web="ports: ['127.0.0.1:8080:80']")
+    shop.ok("down")
+    shop.write(3, web="ports: ['8080:80']")
+    (shop.folder / "play.yml").write_text(PLAY)
+    words = ["-i", "here,", "-c", "local", "-e", f"ansible_python_interpreter={warm_python()}", "play.yml"]
+    done = subprocess.run(
+        [Path(sys.executable).with_name("ansible-playbook"), *words],
+        env={**os.environ, "ANSIBLE_CONFIG": str(FLEET.parent / "ansible.cfg"), "ANSIBLE_PIPELINING": "1"},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        check=False,
+        timeout=300,
+    )
+    assert (done.returncode, shop.runs(3)) == (0, True), done.stdout + done.stderr

@@ -44,7 +44,7 @@ def variables(pebble: Authority, domain: str = "shop.example", **more: object) -
 
 
 def is_deployed(lab: Lab) -> bool:
-    return "https-tls" in lab.fleetctl("list-files")
+    return "entrance-acme.service" in lab.fleetctl("list-unit-files")
 
 
 @pytest.fixture
@@ -184,7 +184,8 @@ def the_authority_takes_over_again_and_a_host_that_goes_takes_its_key_along(
         wait("the authority's", 10, lambda one=one: curl(lab, one, "https://shop.example/", pebble.roots) == "Shop")
         assert lab.on(one, "ls /run/flotilla-network/certificates/https-tls").strip() == "shop.example.pem"
     lab.play(EXAMPLES / "https.yml", **variables(pebble, gone=True))
-    assert "https-tls" not in lab.fleetctl("list-files")
+    assert "https-tls/shop.example.pem" in lab.fleetctl("list-files"), "the authority's stays until it expires"
+    wait("no key on machines", 30, lambda: not any(lab.on_all("ls /run/flotilla-network/certificates").values()))
 
 
 @pytest.mark.usefixtures("served")

@@ -168,6 +168,13 @@ def narrow(deployment: Deployment, only: Sequence[str]) -> Deployment:
     return replace(deployment, services=services, builds=builds)
 
 
+def _has_other_sources(old: Origin | None, new: Origin | None) -> bool:
+    """Return whether a release without changes is needed, by which the next deployment tells a forgotten file."""
+    if old and new:
+        return ({*old.files}, old.has_lists) != ({*new.files}, new.has_lists)
+    return bool(new and len(new.files) + new.has_lists > 1)
+
+
 class _Run:
     """One deployment. If nothing has changed, it reads the cluster and asks for a plan, and that is all."""
 
@@ -276,10 +283,9 @@ class _Run:
         """Ask for the release and follow it, unless nothing changes and all is well."""
         state, latest, takeover = self._state, self._state.application.latest, plan.takeover
         has_new_files = plan.new_files or plan.release.secrets != state.release.secrets
-        # else the next removal of a service would be refused for a file that is not missed
-        has_fewer_files = (old := state.release.origin) and plan.release.origin != old and self._lacks_files(old)
         is_well = all(unit.up or unit.unplaced for unit in state.own_units) and not state.application.needs_new_verdict
-        if is_well and not (plan.changes or has_new_files or has_fewer_files):
+        has_other_sources = _has_other_sources(state.release.origin, plan.release.origin)
+        if is_well and not (plan.changes or has_new_files or has_other_sources):
             if latest and latest.has_failed and not latest.seen:
                 self._cluster.acknowledge(self._name, latest.number)
             active = state.application.active
@@ -294,9 +300,6 @@ class _Run:
         with taking_over(self._cluster, takeover) if takeover else contextlib.nullcontext():
             history, number = submit(self._cluster, self._name, request)
         return follow(self._cluster, history, number, self._observer, self._options.wait)
-
-    def _lacks_files(self, earlier: Origin) -> bool:
-        return bool(self._checkout and not self._only and self._checkout.list_lacking(earlier))
 
     def _check_backups(self, deployment: Deployment, plan: ReleasePlan) -> None:
         """Have the machines of the data open a repository whose settings are new. Raises RefusedError."""

@@ -104,8 +104,13 @@ def change_secrets(
         raise RefusedError(f"the value of {name} is not UTF-8 text: {hint}" for name in names)
     state = cluster.state(application)
     check_unlocked(state.application)
+    change, observer = replace(change, author=local_author()), observer or Observer()
     try:
-        after = cluster.change_secrets(application, replace(change, author=local_author(), dry_run=options.dry_run))
+        losses = cluster.change_secrets(application, replace(change, dry_run=True)).losses if state.last_release else ()
+        if unaccepted := [loss for loss in losses if not options.policy.accepts(loss)]:
+            observer.accept(unaccepted)
+        change = replace(change, dry_run=options.dry_run, accept_losses=tuple(loss.name for loss in losses))
+        after = cluster.change_secrets(application, change)
     except RejectedError as error:
         raise RefusedError([str(error)]) from None
     outdated = [one.name for one in after.secrets if one.is_outdated and one.name in change.set_names]
@@ -113,7 +118,7 @@ def change_secrets(
         return after, None
     try:
         return after, _carry_out(
-            cluster, state, replace(options.make_request(state), apply_secrets=True), options, observer or Observer()
+            cluster, state, replace(options.make_request(state), apply_secrets=True), options, observer
         )
     except (RefusedError, ReleaseFailedError) as error:
         kept = (

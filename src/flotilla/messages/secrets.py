@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from ..common import codec
+from .losses import Loss
 
 SECRET_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]{0,127}")
 #: Bytes of one value.
@@ -67,6 +68,7 @@ class SecretList:
 
     secrets: tuple[SecretInfo, ...] = ()
     changed: tuple[str, ...] = ()
+    losses: tuple[Loss, ...] = ()
 
 
 @codec.exact
@@ -76,6 +78,7 @@ class SecretChange:
 
     :ivar generate: those that get a random value, unless they have one
     :ivar revert: those that get their previous value back
+    :ivar accept_losses: as in the policy of a release
     """
 
     values: Mapping[str, str] = field(default_factory=dict, repr=False)
@@ -84,6 +87,7 @@ class SecretChange:
     author: str = ""
     dry_run: bool = False
     revert: tuple[str, ...] = ()
+    accept_losses: tuple[str, ...] = ()
 
     @property
     def set_names(self) -> list[str]:

@@ -80,6 +80,11 @@ def require_application(state: ClusterState) -> ClusterState:
     return state
 
 
+def require_history(state: ClusterState) -> ClusterState:
+    """Return the state of an application that the cluster has, or that ``down`` has removed. Raises CtlError."""
+    return state if state.removed else require_application(state)
+
+
 def choose_services(state: ClusterState, words: Sequence[str]) -> list[str]:
     """Return the cluster's names of the services that these words mean; without words, of all. Raises CtlError."""
     application, known = state.application.name, list(dict.fromkeys(unit.service for unit in state.own_units))

@@ -11,12 +11,13 @@ such as another image or the end of a service without data. The leader's rollbac
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from ..common.network import Route
 from ..messages.losses import Loss, LossKind
 from ..messages.origin import Checkout, Origin
 from ..messages.releases import Application, Release
+from ..messages.secrets import find_placeholders
 from ..messages.service_names import short_name
 from ..spec.deployment import Deployment
 from ..spec.request import Deploy, ReleaseRequest
@@ -159,6 +160,16 @@ def _list_all(request: ReleaseRequest, known: Known, plan: ReleasePlan) -> Itera
         yield from _list_lost_protections(before, after)
     yield from list_lost_guards(earlier.network.routes, release.network.routes)
     yield from list_lost_certificates(earlier.network.routes, release.network.routes)
+
+
+def list_losses_of_secrets(template: Deployment | None, replaced: Collection[str]) -> tuple[Loss, ...]:
+    """Return what an application that ``down`` has removed loses with the values of these secrets.
+
+    :param template: that of the backups in its last release
+    """
+    names = find_placeholders(template.backup.password) & {*replaced} if template and template.backup else ()
+    text = f"{', '.join(sorted(names))} would no longer open the backups that are left, and no backup holds its value"
+    return (Loss(LossKind.PROTECTION, "backup.password", text, "leave it as it is"),) if names else ()
 
 
 def list_losses(request: ReleaseRequest, known: Known, plan: ReleasePlan) -> tuple[Loss, ...]:

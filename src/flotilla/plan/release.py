@@ -330,13 +330,13 @@ def list_served_certificates(state: ClusterState) -> set[str]:
 def _with_certificates(release: Release, deployment: Deployment, state: ClusterState) -> Release:
     """Return the release with the certificates to remove after it.
 
-    What an authority has issued for a new host is kept for the next try, as it issues few.
+    Those are the user's own. What an authority has issued is kept until it expires, as it issues few.
     """
     wanted = {route.host for route in release.network.routes if route.tls and route.host}
     before, after = list_served_certificates(state), {files.certificate_name(deployment.name, one) for one in wanted}
     return replace(
         release,
-        remove_files=tuple(sorted(before - after)),
+        remove_files=tuple(sorted((before - after).intersection(state.release.files))),
         remove_files_on_undo=tuple(sorted((after - before).intersection(release.files))),
     )
 

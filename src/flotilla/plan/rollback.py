@@ -17,7 +17,7 @@ def choose_target(state: ClusterState, number: int) -> ReleaseStatus:
 
     Raises PlanError if there is none.
     """
-    history, current = state.application, state.application.current
+    history, current = state.removed or state.application, state.application.current
     if number:
         target = history.release(number)
         if target is None or target.state == ROLLED_BACK:
@@ -37,7 +37,7 @@ def choose_target(state: ClusterState, number: int) -> ReleaseStatus:
 
 def warn_of_migrations(state: ClusterState, number: int) -> list[str]:
     """Return a sentence if a release after this one has migrated data; also one that was rolled back has."""
-    later = [one for one in state.application.releases if one.number > number and one.migrations]
+    later = [one for one in (state.removed or state.application).releases if one.number > number and one.migrations]
     names = sorted({short_name(state.application.name, name) for one in later for name in one.migrations})
     return [
         f"The migration {', '.join(names)} has run in release {', '.join(str(one.number) for one in later)}, and a"

@@ -386,11 +386,18 @@ def _certificate_errors(host: str, tls: Mapping[str, object], now: float) -> lis
     names = {str(name.value).lower() for one in lists for name in one}
     if not names & {host, f"*.{host.partition('.')[2]}"}:
         errors.append(f"is for {', '.join(sorted(names)) or 'no host'}: give one for {host}")
-    # cryptography 42 has added the first, and deprecated the second
-    end = getattr(certificate, "not_valid_after_utc", None) or certificate.not_valid_after.replace(tzinfo=datetime.UTC)
-    if end.timestamp() < now:
+    if (end := read_expiry(str(tls["certificate"]).encode())).timestamp() < now:
         errors.append(f"ended on {end:%Y-%m-%d}: give a new one")
     return errors
+
+
+def read_expiry(pem: bytes) -> datetime.datetime:
+    """Return the end of the first certificate in a text. Raises ValueError."""
+    from cryptography import x509
+
+    certificate = x509.load_pem_x509_certificate(pem)
+    # cryptography 42 has added the first, and deprecated the second
+    return getattr(certificate, "not_valid_after_utc", None) or certificate.not_valid_after.replace(tzinfo=datetime.UTC)
 
 
 def _acme_errors(proxy: Proxy) -> list[str]:

@@ -273,10 +273,12 @@ def _add_secret(parent: argparse.ArgumentParser) -> None:
     source.add_argument("--from-env", action="store_true", help="take the values from the environment or .env")
     source.add_argument("--previous", action="store_true", help="bring back the values that were replaced")
     _add_wait(store)
+    _add_losses(store)
     _add_format(verb("ls", "list the secrets and who uses them, without their values", "ls"))
     remove = verb("rm", "remove secrets that nothing uses, after asking", "rm OLD_TOKEN")
     remove.add_argument("names", nargs="+", metavar="NAME")
     remove.add_argument("-y", "--yes", action="store_true", help="do not ask")
+    _add_losses(remove)
     verb("export", "ask for a passphrase, and print all values as a file of Ansible Vault", "export >secrets.yml")
 
 

@@ -21,7 +21,7 @@ from ...messages.errors import CtlError, UsageError
 from ...messages.machine_calls import InspectImages, PullImages
 from ...messages.machine_requests import MachineRequest
 from ...messages.releases import MONITORING, ROLLED_BACK, Clone, ClusterState
-from ...messages.service_names import require_application, short_name
+from ...messages.service_names import require_history, short_name
 from ...plan.reachability import list_advice
 from ...spec.protection import parse_duration
 from ...spec.request import Policy
@@ -152,8 +152,8 @@ def _confirm(context: Context, state: ClusterState, volumes: dict[str, list[str]
 
 def down_command(context: Context) -> int:
     state = context.cluster.state(context.name)
-    if context.arguments.volumes and not state.removed:
-        require_application(state)
+    if context.arguments.volumes:
+        require_history(state)
     takes_volumes = context.arguments.volumes or state.application.clone
     volumes = operations.volumes_of(context.cluster, state) if takes_volumes else None
     if volumes:
@@ -172,7 +172,8 @@ def down_command(context: Context) -> int:
 
 
 def rollback_command(context: Context) -> int:
-    given, cluster, state = context.arguments, context.cluster, context.state
+    given, cluster = context.arguments, context.cluster
+    state = require_history(cluster.state(context.name))
     if given.number == 0:
         raise UsageError("releases are counted from 1: choose one from 'flotilla history', or give no number")
     _release(

@@ -9,7 +9,7 @@ import getpass
 import re
 import sys
 from collections.abc import Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 
 from ...client.session import err, out
 from ...compose.extension import OURS
@@ -17,12 +17,11 @@ from ...compose.install import ComposeError
 from ...compose.program import NoFileError
 from ...compose.source import Source
 from ...deploy import operations
-from ...deploy.apply import Options
 from ...messages.errors import CtlError, UsageError
 from ...messages.secrets import SECRET_NAME, VALUE_MAX, SecretChange, is_utf8
 from ...plan.secrets import explain_generated_backup_password
 from .context import Context, confirm
-from .progress import Progress
+from .progress import Messages, Progress
 from .releases import describe_outcome, read_options
 from .show import format_minute, print_records
 
@@ -133,12 +132,13 @@ def ls_command(context: Context) -> int:
 
 def rm_command(context: Context) -> int:
     change = SecretChange(remove=tuple(context.arguments.names))
-    would, _outcome = operations.change_secrets(context.cluster, context.name, change, Options(dry_run=True))
+    would = context.cluster.change_secrets(context.name, replace(change, dry_run=True))
     if missing := [name for name in change.remove if name not in would.changed]:
         raise CtlError(f"{context.name} has no secret {', '.join(missing)}: see 'flotilla secret ls'")
-    err("Volumes and backups that were made with a secret may be of no use without it.")
-    confirm(context, f"Remove {', '.join(change.remove)} for good?")
-    operations.change_secrets(context.cluster, context.name, change, Options())
+    if not would.losses or len(change.remove) > 1:  # else the question about the loss says more
+        err("Volumes and backups that were made with a secret may be of no use without it.")
+        confirm(context, f"Remove {', '.join(change.remove)} for good?")
+    operations.change_secrets(context.cluster, context.name, change, read_options(context), Messages())
     out(f"Removed {', '.join(change.remove)} of {context.name}.")
     return 0
 

@@ -17,7 +17,7 @@ from ...common import codec
 from ...common.unit.api import error_message
 from ...messages.errors import CtlError
 from ...messages.overview import FAILED, NO_ALARMS, ApplicationView, Figures, Overview, Problem, ReplicaView, Usage
-from ...messages.service_names import explain_unknown, require_application, short_name
+from ...messages.service_names import explain_unknown, require_history, short_name
 from ..fleetctl.table import render, to_json
 from .context import Context
 
@@ -217,8 +217,8 @@ def ls_command(context: Context) -> int:
 
 
 def history_command(context: Context) -> int:
-    state = context.cluster.state(context.name)
-    history = state.removed or require_application(state).application
+    state = require_history(context.cluster.state(context.name))
+    history = state.removed or state.application
     records = [
         {
             **{key: value for key, value in asdict(one).items() if key not in _NOT_IN_HISTORY},

@@ -22,11 +22,13 @@ from aiohttp import web
 
 from ...common.unit.name import quote
 from ...messages.data_calls import ListBackups
+from ...messages.losses import Loss
 from ...messages.machine_requests import MachineRequest
 from ...messages.releases import ClusterState, Release
 from ...messages.secrets import NAMES_MAX, SecretChange, SecretExport, SecretList
 from ...plan.access.grants import is_granted
 from ...plan.errors import PlanError
+from ...plan.losses import list_losses_of_secrets
 from ...plan.secret_values import accept_values
 from ...plan.secrets import Secrets, apply_change, keep_previous
 from ...spec import secret_uses
@@ -116,11 +118,23 @@ class SecretHandlers:
                 changed = sorted(
                     one for one in {*known.secrets, *after.secrets} if known.values.get(one) != after.values.get(one)
                 )
+                losses = await self._list_losses(state, known, changed)
+                refused = [loss.explain_refusal() for loss in losses if not loss.is_among(change.accept_losses)]
+                if refused and not change.dry_run:
+                    raise PlanError(*refused)
                 if change.dry_run or after == known or await self._store.write(name, after, revision):
                     break
             entry.detail = ", ".join(f"{'set' if one in after.values else 'rm'} {one}" for one in changed)
             CONNECTION.get().what += f" secrets={quote(','.join(changed))} dry_run={change.dry_run}"
-            return record_answer(SecretList(await self._store.describe(name, after, state.release), tuple(changed)))
+            described = await self._store.describe(name, after, state.release)
+            return record_answer(SecretList(described, tuple(changed), losses))
+
+    async def _list_losses(self, state: ClusterState, known: Secrets, changed: list[str]) -> tuple[Loss, ...]:
+        """Return the losses of a change after ``down``. Before it, the repository itself is asked."""
+        last = state.last_release or Release()
+        in_use = last.secrets.get(secret_uses.BACKUP, {})
+        replaced = [name for name, one in known.secrets.items() if name in changed and one.version == in_use.get(name)]
+        return list_losses_of_secrets((await self._store.read_templates(last)).get(secret_uses.BACKUP), replaced)
 
     async def _decide(self, state: ClusterState, known: Secrets, change: SecretChange) -> Secrets:
         """Return the secrets after a change. Raises PlanError."""

@@ -300,7 +300,8 @@ class Admission:
     async def _read_earlier(self, known: Known, number: int) -> Known:
         """Return what is known, with what a rollback needs."""
         state = known.state
-        known = replace(known, kept=await self._store.read_releases(state.application, (*ACTIVE, DEPLOYED, FAILED)))
+        kept = await self._store.read_releases(state.removed or state.application, (*ACTIVE, DEPLOYED, FAILED))
+        known = replace(known, kept=kept)
         if (target := known.kept.get(rollback.choose_target(state, number).number)) is None:
             return known
         present = (await self._secrets.read(state.application.name))[0]

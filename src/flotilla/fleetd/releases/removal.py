@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What the end of an application leaves in etcd, and for how long."""
+"""What the end of an application or of a host name leaves in etcd, and for how long."""
 
 from __future__ import annotations
 
@@ -9,11 +9,14 @@ import asyncio
 import logging
 import time
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 
 from ... import etcd as e
-from ...messages.releases import Application, Release, ReleaseStatus
-from ...store.files import name_secrets_file
-from ...store.model import RecordError, encode_record
+from ...common.network import ApplicationNetwork, certificate_file
+from ...messages.releases import Application, Release, ReleaseStatus, certificates_group
+from ...spec.proxy import read_expiry
+from ...store.files import FileError, name_secrets_file
+from ...store.model import RecordError, decode_all, encode_record
 from ..leader.loop import LeaderLoop
 from . import history
 from .store import ReleaseStore
@@ -49,11 +52,28 @@ async def clear(
     return [*map(e.op_delete, (own, *secrets))]
 
 
+async def _remove_expired_certificates(leader: LeaderLoop, store: ReleaseStore) -> None:
+    """Remove the applications' certificates that have expired, and that no route serves."""
+    keys, etcd = store.keys, store.etcd
+    networks = decode_all(ApplicationNetwork, keys.network(), (await etcd.prefix(keys.network())).kvs)
+    removed = (kv.key.removeprefix(keys.removed()) for kv in (await etcd.prefix(keys.removed(), keys_only=True)).kvs)
+    for name in {*leader.records.applications, *removed}:
+        routes = networks.get(name, ApplicationNetwork()).routes
+        served = {certificate_file(route.host) for route in routes if route.tls}
+        group = f"{certificates_group(name)}/"
+        for kv in (await etcd.prefix(keys.file(group))).kvs:
+            if (file := kv.key.removeprefix(keys.file(group))).endswith(".pem") and file not in served:
+                with suppress(FileError, ValueError):  # what cannot be read goes with the history
+                    if read_expiry(store.files.cipher.open(group + file, kv.value).content).timestamp() < time.time():
+                        await etcd.txn([leader.guard, e.if_mod(kv.key, kv.mod)], [e.op_delete(kv.key)])
+
+
 async def expire_histories(leader: LeaderLoop, store: ReleaseStore) -> None:
-    """Forget removed applications when their time is over, until this is cancelled."""
+    """Forget removed applications and unused certificates when their time is over, until this is cancelled."""
     while True:
         await asyncio.sleep(EXPIRY_SECONDS)
         try:
             await store.forget_expired(leader.guard)
+            await _remove_expired_certificates(leader, store)
         except (e.EtcdError, RecordError) as error:
-            log.warning("the histories of removed applications stay for now: %s", error)
+            log.warning("expired histories and certificates stay for now: %s", error)
