@@ -26,3 +26,8 @@ bugfixes:
     Services - a global service or migration that has ended does not run again after a drain of its machine.
   - >-
     Services - a replica with ``restart: "no"`` that fails with a fault of its machine is started again, elsewhere or when the fault is over.
+  - >-
+    Releases - ``scale``, a new secret, a rollback and ``up`` of other services no longer run a failed migration again, or a replica that has
+    failed with ``restart: "no"`` or has no retry left, and do not fail because it is down.
+  - >-
+    Services - a fenced replica that exits with 0 while etcd has no quorum does not run again when etcd is back.

@@ -155,14 +155,14 @@ def test_crashes_that_are_days_apart_do_not_add_up(shop, monkeypatch, is_new_pro
     assert SEED not in fail(shop).systemd.active
 
 
-@pytest.mark.parametrize("command", ["start", "up"])
-def test_a_command_starts_a_replica_that_has_no_retry_left(shop, monkeypatch, command):
-    shop.up(1, "seed: {image: seed, restart: 'on-failure:1'}")
-    machine, execute = fail(shop, 2), shop.cluster.execute
-    await_seed(shop, "failed-earlier", machine.id[0])
+@pytest.fixture
+def restarts(shop, monkeypatch):
+    """Have the machines restart a unit when they are asked to."""
+    execute = shop.cluster.execute
 
     async def execute_restarts(machine_id, request):
         if request.what == "restart":
+            (machine,) = (one for one in shop.cluster.machines if one.id == machine_id)
             await machine.systemd.start(request.unit)
             await machine.agent.publish_now(request.unit)
         async for answer in execute(machine_id, request):
@@ -170,8 +170,102 @@ def test_a_command_starts_a_replica_that_has_no_retry_left(shop, monkeypatch, co
 
     monkeypatch.setattr(shop.cluster.api, "execute", execute_restarts)
     monkeypatch.setattr(shop.cluster, "execute", execute_restarts)
+
+
+@pytest.mark.parametrize("command", ["start", "up"])
+def test_a_command_starts_a_replica_that_has_no_retry_left(shop, restarts, command):
+    shop.up(1, "seed: {image: seed, restart: 'on-failure:1'}")
+    await_seed(shop, "failed-earlier", fail(shop, 2).id[0])
     shop.ok(command)
     assert SEED in fail(shop).systemd.active
+
+
+def fail_without_restart(shop, others):
+    shop.up(1, services := f"seed: {{image: seed, restart: 'no'}}, {others}")
+    machine = find_machine(shop)
+    shop.cluster.call(lambda: machine.systemd.end(SEED, is_well=False))
+    await_record(shop, letters=machine.id[0])
+    return SEED, services
+
+
+def use_up_retries(shop, others):
+    shop.up(1, services := f"seed: {{image: seed, restart: 'on-failure:1'}}, {others}")
+    await_seed(shop, "failed-earlier", fail(shop, 2).id[0])
+    return SEED, services
+
+
+def fail_as_migration(shop, others):
+    shop.cluster.fail("migrate")
+    shop.write(1, services := f"seed: {{image: migrate, deploy: {{mode: replicated-job}}}}, {others}")
+    assert "Replica seed failed" in shop.refused("up", "--no-rollback")
+    for machine in shop.cluster.machines:
+        machine.systemd.failing.clear()
+    shop.ok("up", "--no-deps", "web", "report", "api")
+    assert shop.starts("shop-seed.service") == 1
+    return "shop-seed.service", services
+
+
+@pytest.mark.parametrize("bring_down", [fail_without_restart, use_up_retries, fail_as_migration])
+def test_what_has_failed_for_good_runs_again_only_in_an_up_that_asks_for_it(shop, restarts, bring_down):
+    shop.ok("secret", "set", "-p", "shop", "KEY=first-value")
+    others = "report: {image: report, depends_on: [seed]}, api: {image: api, environment: {KEY: '${KEY}'}}"
+    unit, services = bring_down(shop, others)
+    before = shop.starts(unit)
+    shop.write(2, services)
+    for words in (
+        ("up", "web"),
+        ("rollback", "--yes"),
+        ("scale", "report=2"),
+        ("secret", "set", "KEY=second-value"),
+        ("up", "--no-deps", "report"),
+    ):
+        latest = shop.cluster.history().latest.number
+        shop.ok(*words)
+        assert (shop.starts(unit), shop.cluster.history().latest.number) == (before, latest + 1), words
+    shop.ok("up", "report")
+    assert shop.starts(unit) == before + 1
+
+
+def test_a_command_that_changes_nothing_makes_no_release_for_what_it_leaves_down(shop, restarts):
+    fail_without_restart(shop, "")
+    for words in (("up", "web"), ("scale", "web=2")):
+        shop.ok(*words)
+        assert (shop.starts(SEED), shop.cluster.history().latest.number) == (1, 1), words
+
+
+def test_an_automatic_rollback_does_not_start_what_the_release_has_not_reached(shop, restarts):
+    kill(shop, "depends_on: [web]")
+    shop.cluster.fail("web:2")
+    shop.write(2, "seed: {image: 'seed:2', restart: 'no', depends_on: [web]}")
+    shop.refused("up")
+    assert (shop.cluster.history().latest.state, shop.starts(SEED)) == ("rolled-back", 1)
+
+
+@pytest.mark.parametrize("has_exited", [True, False], ids=["exited", "running"])
+def test_a_fence_does_not_lose_an_exit_of_which_nobody_has_heard(shop, has_exited):
+    services, ours = "{seed: {image: seed, restart: 'no'}}", "{seed: {constraints: {single: true}}}"
+    (shop.folder / "compose.yaml").write_text(f"name: shop\nservices: {services}\nx-flotilla: {ours}")
+    shop.ok("up")
+    machine = find_machine(shop)
+    agent, lease = machine.agent, machine.agent.publisher.lease
+
+    def lose_etcd():
+        agent.publisher.lease = None
+        if has_exited:
+            machine.systemd.end(SEED)
+        agent.fence.is_up = True
+        agent._on_fence("cut off")
+
+    shop.cluster.call(lose_etcd)
+    wait("its stop", SECONDS, lambda: agent.local[SEED].job == "loaded")
+    agent.fence.is_up = False
+    shop.cluster.run(agent.on_lease(lease))
+    wait("its return", SECONDS, lambda: agent.local[SEED].job == "launched")
+    assert shop.starts(SEED) == (1 if has_exited else 2)
+    await_record(shop, letters=machine.id[0] if has_exited else "")
+    shop.ok("stop", "seed")
+    shop.ok("start", "seed")
+    await_seed(shop, "running", find_machine(shop).id[0])
 
 
 def set_faults(shop, machine, faults):

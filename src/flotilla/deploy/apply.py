@@ -283,7 +283,8 @@ class _Run:
         """Ask for the release and follow it, unless nothing changes and all is well."""
         state, latest, takeover = self._state, self._state.application.latest, plan.takeover
         has_new_files = plan.new_files or plan.release.secrets != state.release.secrets
-        is_well = all(unit.up or unit.unplaced for unit in state.own_units) and not state.application.needs_new_verdict
+        is_settled = all(unit.up or unit.unplaced or plan.release.leaves_down(unit) for unit in state.own_units)
+        is_well = is_settled and not state.application.needs_new_verdict
         has_other_sources = _has_other_sources(state.release.origin, plan.release.origin)
         if is_well and not (plan.changes or has_new_files or has_other_sources):
             if latest and latest.has_failed and not latest.seen:

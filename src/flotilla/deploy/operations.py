@@ -55,7 +55,7 @@ def _carry_out(
         or (plan.release.removes and state.application.releases)
         or (request.remove_history and state.removed)
         or state.application.needs_new_verdict
-        or not all(one.up for one in state.own_units)
+        or not all(one.up or plan.release.leaves_down(one) for one in state.own_units)
     )
     if options.dry_run or not has_work:
         return Outcome(state, plan)

@@ -78,6 +78,13 @@ class ReleaseUnit:
     service: str = ""
     claims: Claims = field(default=NO_CLAIMS, metadata=SHARED)
 
+    @property
+    def has_limited_runs(self) -> bool:
+        """Whether it starts a migration, or a replica that is restarted a few times at most."""
+        is_marked = any(one.section == SECTION and one.name in ("Job", "Retries") for one in self.options)
+        is_limited = is_marked or ("Service", "Restart", "no") in self.options
+        return is_limited and self.state == "launched" and bool(self.claims.container)
+
 
 @dataclass(frozen=True)
 class ImagePin:
@@ -142,6 +149,7 @@ class Release:
     :ivar takeover: docker compose's stopped containers, which go when it is deployed and run again after its rollback
     :ivar origin: None if it has no compose file, or is from before protocol 4
     :ivar remove_history: for a removal, whether the earlier releases and the certificates go too
+    :ivar spared: units with limited runs that it neither changes nor was asked for; it starts and awaits none of them
     """
 
     units: tuple[ReleaseUnit, ...] = ()
@@ -172,6 +180,11 @@ class Release:
     remove_volumes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     origin: Origin | None = None
     remove_history: bool = False
+    spared: tuple[str, ...] = ()
+
+    def leaves_down(self, unit: StoredUnit) -> bool:
+        """Return whether a unit has ended for good, and is no work for this release."""
+        return unit.name in self.spared and any(one.has_ended for one in unit.replicas)
 
     @property
     def removed_units(self) -> set[str]:

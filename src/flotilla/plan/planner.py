@@ -25,9 +25,9 @@ from ..spec.deployment import Deployment
 from ..spec.proxy import Proxy
 from ..spec.request import Deploy, Policy, ReleaseRequest, RollBack
 from ..spec.service import Service
-from . import clones, losses, network, openings, ownership, preflight, rollback, takeover
+from . import clones, losses, network, openings, ownership, preflight, rollback, takeover, unchanged
 from .errors import PlanError
-from .release import Known, ReleasePlan, plan_release, plan_removal, plan_rollback, plan_scale, plan_secrets
+from .release import Known, ReleasePlan, differs, plan_release, plan_removal, plan_rollback, plan_scale, plan_secrets
 from .validation import IMAGE, MOST_REPLICAS, find_total_errors, validate
 
 #: The fields of a service that a client sends, beside the keys of ``service_list``.
@@ -185,6 +185,13 @@ def _find_unit_errors(release: Release) -> Iterator[str]:
             yield f"service {unit.service}: {error}"
 
 
+def _spare_units(release: Release, request: ReleaseRequest, known: Known) -> Release:
+    stored = {unit.name: unit for unit in known.state.own_units}
+    touched = {unit.name for unit in release.units if differs(unit, stored.get(unit.name))}
+    deployed = {one.name for one in request.deploy.deployment.services} if request.deploy else set()
+    return unchanged.spare_units(release, touched, deployed - {one.name for one in known.staying})
+
+
 def plan_request(request: ReleaseRequest, known: Known) -> ReleasePlan:
     """Return the plan for a request that :func:`validate_request` has accepted.
 
@@ -205,6 +212,7 @@ def plan_request(request: ReleaseRequest, known: Known) -> ReleasePlan:
             plan = _plan_scale(request.scale, known.state)
     except PlanError as error:
         return ReleasePlan(errors=error.args)
+    plan = replace(plan, release=_spare_units(plan.release, request, known))
     plan = replace(plan, losses=losses.list_losses(request, known, plan))
     conflicts = ownership.find_conflicts(plan.release, known.state, known.pending)
     return replace(plan, conflicts=conflicts, errors=(*plan.errors, *_find_unit_errors(plan.release)))

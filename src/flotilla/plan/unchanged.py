@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Keeps a service that nobody has changed from running again for a stricter unit. Pure.
+"""Keeps a service that nobody has changed from running again. Pure.
 
 A release may give such a service a fence, a limit of retries or a time zone that its stored units lack, and a rollback
 may take them away. A replica that runs follows without a restart. But other content is also what runs a migration or
@@ -11,7 +11,7 @@ moment.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from ..common.unit.file import runs_once
@@ -58,3 +58,18 @@ def keep_units(release: Release, state: ClusterState) -> Release:
     }
     units = (replace(one, options=stored[one.name].options) if one.service in kept else one for one in release.units)
     return replace(release, units=tuple(units))
+
+
+def spare_units(release: Release, touched: Collection[str], asked: Collection[str]) -> Release:
+    """Return a release that leaves alone what has limited runs, such as a task that sends mail and has failed.
+
+    :param touched: the names of the units that it changes; those in their namespaces restart with them
+    :param asked: the services that a deployment is to bring up, changed or not
+    """
+    spared = tuple(
+        unit.name
+        for unit in release.units
+        if unit.has_limited_runs and unit.name not in touched and unit.service not in asked
+        if not any(option.name == "PartOf" and option.value in touched for option in unit.options)
+    )
+    return replace(release, spared=spared, replaced=tuple(name for name in release.replaced if name not in spared))

@@ -365,7 +365,7 @@ class Agent:
         name = want.name
         reloads = requirements(name, want.options).update_by == "reload"
         started = replace(have.with_end_of(want), job=LAUNCHED, stopped=False, revision=want.revision, reloads=reloads)
-        if want.done or (have.has_migrated and have.revision == want.revision):
+        if want.done or have.has_finished(want):
             self._set_local(name, replace(started, done=True))
             return
         await self.publisher.permit(name)

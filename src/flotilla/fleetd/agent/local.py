@@ -125,6 +125,8 @@ class Local:
     """The services that it depends on, with spaces between them."""
     failed: bool = False
     """It is ``done`` as it has failed or has no run left, and not as it has exited with 0."""
+    exited: bool = False
+    """A fence has found it a replica that had exited with 0, of which the leader may not have heard."""
 
     @property
     def has_ended(self) -> bool:
@@ -136,19 +138,23 @@ class Local:
         """Whether it is a migration whose ``revision`` has run to completion."""
         return self.is_job and self.done and not self.failed
 
+    def has_finished(self, want: Assignment) -> bool:
+        """Return whether this machine has seen the wanted revision end well before it was stopped."""
+        return (self.has_migrated or self.exited) and self.revision == want.revision
+
     def stop(self) -> Local:
         """Return it as it is after a stop. A fence may come before the leader has heard of a migration's end."""
         return replace(self, job=LOADED, done=self.has_migrated)
 
     def with_end_of(self, want: Assignment) -> Local:
         """Return it with what an assignment says of the unit's end."""
-        return replace(self, done=want.done, failed=want.failed)
+        return replace(self, done=want.done, failed=want.failed, exited=False)
 
     def is_copy_of(self, want: Assignment | None) -> bool:
         return want is not None and want.digest == self.digest
 
 
-_FLAGS = ("stopped", "fenced", "once", "done", "pending", "reloads", "is_job", "failed")
+_FLAGS = ("stopped", "fenced", "once", "done", "pending", "reloads", "is_job", "failed", "exited")
 
 
 def make_local(want: Assignment, services: Iterable[str]) -> Local:

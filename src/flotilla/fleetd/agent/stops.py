@@ -10,6 +10,7 @@ import logging
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 
 from ... import etcd as e
 from ...common.unit.name import name_timer
@@ -219,9 +220,18 @@ class Stops:
         A worker does nothing about a job that a timer has started, nor while it waits for a stop or a reload. A unit
         whose stop waits for those of others is still "active".
         """
+        self._note_exit(name)
         is_busy = name in self._stopping or self._states.get(name, AT_REST).active in ("deactivating", "reloading")
         if self.is_fenced(name) and not self._states.is_at_rest(name) and (is_busy or self._local[name].is_job):
             self._begin_fencing(name)
+
+    def _note_exit(self, name: str) -> None:
+        """Remember the exit of a replica that the fence is about to stop, as systemd forgets it then."""
+        local, sub = self._local.get(name), self._states.get(name, AT_REST).sub
+        if local and local.application and not local.exited and sub == "exited" and self.is_fenced(name):
+            self._local.keep(name, replace(local, exited=True))
+        elif local and local.exited and sub in ("start", "running"):
+            self._local.keep(name, replace(local, exited=False))
 
     def is_fenced(self, name: str) -> bool:
         """Whether the fence forbids a unit to run."""

@@ -262,7 +262,9 @@ class Phase:
     async def _roll_back(self, release: Release) -> None:
         records = self._leader.records
         unplaced = {name for name, unit in observe(records, records.units).units.items() if unit.has_no_place}
-        release = replace(release, unplaced=(*release.unplaced, *unplaced))
+        unreached = {action.name for action in self._actions(release.undo) if action.kind == "none"}
+        spared = tuple(unit.name for unit in release.undo if unit.has_limited_runs and unit.name in unreached)
+        release = replace(release, unplaced=(*release.unplaced, *unplaced), spared=spared)
         if failure := await self._converge(release, release.undo, release.network, release.undo_network):
             text = self._prepare_text(failure.text, release)
             return await self._end(FAILED, message=f"{self._status.message}. The rollback failed too: {text}")
@@ -373,7 +375,9 @@ class Phase:
     async def _run_steps(self, release: Release, units: Sequence[ReleaseUnit], done: set[str]) -> Failure | None:
         """Store the units step by step, each step when the one before is up. ``done`` gets their names."""
         claims = {unit.name: unit.claims for unit in units if unit.state != "absent"}
-        for step in steps(self._actions(units)):
+        actions, spared = self._actions(units), {*release.spared} - list_pending(self._leader.records, self._name)
+        done.update(spared)
+        for step in steps(one for one in actions if one.name not in spared):
             delay = max(release.timeout, START_SECONDS) * meets_running_update(self._leader.records, step)
             await self._store_units(release, step, claims)
             failed = list_failed(self._leader.records, step)
