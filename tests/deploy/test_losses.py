@@ -20,6 +20,7 @@ from flotilla.spec.request import Policy
 WEB = {"name": "web", "image": "web", "announce": [80]}
 DB = {"name": "db", "image": "db", "volumes": ["rows:/data"]}
 AGENT = {"name": "agent", "image": "agent", "global": True, "volumes": ["old:/data"]}
+UPLOADS = {**WEB, "volumes": ["deploy_data:/uploads"]}
 BACKUP = {"target": "/backups", "password": "secret"}
 SITE = {"service": "web", "host": "shop.example"}
 ALLOW, USERS = {"allow": ["192.0.2.0/24"]}, {"basic_auth": {"ada": "$6$salt$" + "a" * 86}}
@@ -91,6 +92,7 @@ def test_a_route_that_stays_keeps_its_guards_and_its_certificate(before, after, 
         (describe(DB), describe({**DB, "volumes": []}), ["data:rows"]),
         (describe(DB), describe({**DB, "volumes": ["rows:/date"]}), ["data:rows"]),
         (describe(DB), describe({**DB, "volumes": []}, {**WEB, "volumes": ["rows:/rows:ro"]}), ["data:rows"]),
+        (describe(DB, UPLOADS), describe({**DB, "volumes": ["deploy_data:/data"]}, UPLOADS), ["data:rows"]),
         (describe(AGENT), describe({**AGENT, "volumes": ["new:/data"]}), ["data:old"]),
         (describe(AGENT), describe({**AGENT, "image": "agent:2"}), []),
     ],

@@ -52,8 +52,10 @@ class DataComparison:
             _name_source(mount, service) for service in after.services for mount in data.local_mounts(service)
         }
         own = {volume.name for volume in state.volumes if volume.application == after.name and volume.used}
-        used = {_name_source(mount, service) for service in before.services for mount in data.local_mounts(service)}
-        self._left = own - used
+        self._used = {
+            _name_source(mount, service) for service in before.services for mount in data.local_mounts(service)
+        }
+        self._left = own - self._used
 
     def _is_new(self, name: str) -> bool:
         return not self._index.named(name) and name not in self._reported
@@ -108,13 +110,17 @@ class DataComparison:
             may_return = not (is_known or is_covered) and old_name.endswith(f"_{data.word_of(folder)}")
             return None if may_return else ("no volume", "mount that there by its name")
         name = _name_source(mount, service)
-        if overlaps(name.rstrip("/"), old_name) or not (self._is_new(name) or name in self._left):
+        if overlaps(name.rstrip("/"), old_name):
             return None
+        if name in self._used:
+            return f"the files of another folder, in {name},", "keep that name"
+        if not (self._is_new(name) or name in self._left):
+            return None  # somebody has filled it for this
         remedy = f"keep that name, or stop it and run 'flotilla volume cp {old_name}: {name}:'"
         return f"{'the older' if name in self._left else 'an empty'} {name}", remedy
 
     def list_replaced(self) -> Iterator[Loss]:
-        """Yield a loss for each folder that has data, and would have no volume, an empty one, or an older one."""
+        """Yield a loss for each folder that has data, and would have no volume, an empty or older one, or another's."""
         for service in self._after.services:
             for folder, old_name in self._map_earlier_data(service).items():
                 if start := self._describe_start(service, folder, old_name):
