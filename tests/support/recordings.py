@@ -13,7 +13,6 @@ import json
 import os
 import shutil
 import tempfile
-from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -77,13 +76,18 @@ def _variables(source: Path) -> dict[str, Any]:
     return {**play.get("vars", {}), **role["vars"]}
 
 
-def _plan(variables: Mapping[str, Any], folder: Path) -> Planned:
-    """Deploy as the role does, for the first time, to two machines that have nothing but the images."""
-    own = {**variables, "playbook_dir": str(folder), "ansible_search_path": [str(folder)]}
+def describe(source: Path) -> Sources:
+    """What the role is given for a playbook or compose file."""
+    variables, folder = {**VARIABLES, **_variables(source)}, str(source.parent)
+    own = {**variables, "playbook_dir": folder, "ansible_search_path": [folder]}
     template = Templar(loader=DataLoader(), variables=own).template
     names = ("service_application", "service_compose", "service_compose_variables", "service_list", "service_proxies")
     name, compose, given, services, proxies = (template(variables.get(name, "")) for name in names)
-    sources = Sources(name, compose, str(folder), given or {}, services, proxies)
+    return Sources(name, compose, folder, given or {}, services, proxies)
+
+
+def _plan(sources: Sources) -> Planned:
+    """Deploy as the role does, for the first time, to two machines that have nothing but the images."""
     plan = plan_sources(sources, StillCluster(reports=(report("core-01"), report("core-02")), images=INSPECTED))
     assert not plan.errors, plan.errors
     return plan
@@ -144,7 +148,7 @@ def record(source: Path) -> str:
         # modes are part of a built image's tag, and git leaves them to the umask
         for path in folder.rglob("*"):
             path.chmod(0o755 if path.stat().st_mode & 0o100 else 0o644)
-        plan = _plan({**VARIABLES, **_variables(folder / source.name)}, folder)
+        plan = _plan(describe(folder / source.name))
     return f"# {source.relative_to(ROOT)}, written by make recordings\n\n{_text(plan).replace(scratch, '/srv')}"
 
 
