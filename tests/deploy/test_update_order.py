@@ -97,7 +97,12 @@ def test_scaling_leaves_the_spec_unchanged(files: Files) -> None:
 
 @pytest.mark.parametrize(
     ("keys", "said"),
-    [(UPLOADS, "writes to up"), (SHARED, ""), ({"arguments": ["--name=a"]}, "cannot all have the container name a")],
+    [
+        (UPLOADS, ""),
+        (SHARED, ""),
+        ({**UPLOADS, "announce": [5432]}, "is a database"),
+        ({"arguments": ["--name=a"]}, "cannot all have the container name a"),
+    ],
 )
 def test_what_replicas_cannot_share_is_not_scaled(keys: dict[str, Any], said: str) -> None:
     assert [said in error for error in scale(service_plan([{**WEB, **keys}]), 2).errors] == [True] * bool(said)
