@@ -13,11 +13,13 @@ from pathlib import Path
 import pytest
 from ctl_runner import FLEET, ROOT, Ctl
 
+#: fleetd runs saved_release on its own Python, which test_backups_with_restic.py shows.
 IMPORT_ALL = """
 import importlib, pkgutil
 for name in ("flotilla.cli.fleetctl", "flotilla.client", "flotilla.node"):
     for module in pkgutil.iter_modules(importlib.import_module(name).__path__):
-        importlib.import_module(f"{name}.{module.name}")
+        if (path := f"{name}.{module.name}") != "flotilla.node.saved_release":
+            importlib.import_module(path)
 """
 
 
