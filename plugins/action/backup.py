@@ -15,7 +15,8 @@ from ...src.flotilla.client.applications import Cluster
 from ...src.flotilla.deploy.data_operations import Deadline, make_request, run_operation
 from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.messages.protection import VERIFY
-from ...src.flotilla.messages.verdict import Verdict, format_iso_time
+from ...src.flotilla.messages.times import format_iso_time
+from ...src.flotilla.messages.verdict import Verdict
 from ...src.flotilla.messages.volumes import BACKUP
 
 

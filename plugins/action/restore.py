@@ -16,7 +16,7 @@ from ...src.flotilla.deploy.data_operations import Deadline, fetch_restore_plan,
 from ...src.flotilla.deploy.volumes import list_lost
 from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.messages.protection import VOLUME, RestorePlan
-from ...src.flotilla.messages.verdict import format_iso_time
+from ...src.flotilla.messages.times import format_iso_time
 from ...src.flotilla.messages.volumes import VolumeStatus
 
 

@@ -28,7 +28,7 @@ from flotilla.fleetd.protection.requests import Requests
 from flotilla.fleetd.releases import migration_copy
 from flotilla.messages.data_calls import FoundVolume, InstallVolumes, Inventory, ListData
 from flotilla.messages.protection import OperationRequest, Protection
-from flotilla.messages.verdict import time_text
+from flotilla.messages.times import time_text
 from flotilla.messages.volumes import Marker, MoveKind, MoveState, Volume
 
 DB, MIGRATE, WEB = "shop-db@1.service", "shop-migrate.service", "shop-web@1.service"

@@ -24,7 +24,8 @@ from ..messages.machine_requests import Image, MachineReport, MachineRequest
 from ..messages.origin import Origin
 from ..messages.releases import DEPLOYING, MONITORING, Clone, ClusterState, ImagePin, ReleaseStatus
 from ..messages.service_names import name_replica, service_name, short_name
-from ..messages.verdict import Finding, time_text
+from ..messages.times import time_text
+from ..messages.verdict import Finding
 from ..plan import network, openings
 from ..plan.data import own_data, share_metadata
 from ..plan.partial import add_dependencies

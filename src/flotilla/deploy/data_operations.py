@@ -16,7 +16,7 @@ from typing import TypeVar
 from ..client.applications import Cluster
 from ..messages.errors import CtlError, UnreachableError
 from ..messages.protection import RESTORE, VOLUME, Operation, OperationRequest, RestorePlan
-from ..messages.verdict import time_text
+from ..messages.times import time_text
 from ..messages.volumes import BACKUP, STANDBY
 from .follow import PATIENCE, await_network, await_standby
 

@@ -15,7 +15,7 @@ from ..common.unit.progress import Goal
 from ..common.unit.records import with_names
 from ..messages.errors import CtlError
 from ..messages.service_names import name_in_cluster
-from ..messages.verdict import format_iso_time
+from ..messages.times import format_iso_time
 from ..messages.volumes import BACKUP, RECORDED, STANDBY, MovePlan, StandbyStatus, VolumeStatus
 from .data_operations import Deadline, read_patiently
 from .follow import await_network

@@ -15,7 +15,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from .verdict import Finding, Verdict, format_iso_time, time_text
+from .times import format_iso_time, time_text
+from .verdict import Finding, Verdict
 from .volumes import BACKUP, STANDBY, Volume, covers
 
 #: The kinds of operations beside BACKUP. CHECK reads a repository; MIGRATE repeats the migrations that data lack.

@@ -8,9 +8,10 @@ fleetd makes each verdict in one place. Failovers, exit statuses, commands, modu
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass
 from enum import StrEnum
+
+from .times import format_iso_time
 
 
 class Finding(StrEnum):
@@ -19,16 +20,6 @@ class Finding(StrEnum):
     PROVED = "proved"
     FAILED = "failed"
     UNKNOWN = "unknown"
-
-
-def format_iso_time(seconds: float) -> str:
-    """Return a time since the epoch in ISO 8601, for programs; "" for 0."""
-    return time.strftime("%Y-%m-%dT%H:%M:%S+00:00", time.gmtime(seconds)) if seconds else ""
-
-
-def time_text(seconds: float) -> str:
-    """Return a time since the epoch for people."""
-    return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(seconds))
 
 
 @dataclass(frozen=True)

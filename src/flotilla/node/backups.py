@@ -27,7 +27,8 @@ from ..messages.data_calls import POSTGRES, CheckRepository, CommitBackup, Dump,
 from ..messages.errors import CtlError
 from ..messages.machine_requests import COPY_SECONDS
 from ..messages.protection import LIVE, SNAPSHOT, Backup, BackupList, SavedVolume, describe_unreadable
-from ..messages.verdict import Finding, Verdict, time_text
+from ..messages.times import time_text
+from ..messages.verdict import Finding, Verdict
 from ..messages.volumes import covers, outermost
 from . import changed_files, frozen, postgres, restic, volume_tasks
 from .dumps import Contents, copy_archive, escape_glob

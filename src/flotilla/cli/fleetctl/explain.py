@@ -15,7 +15,7 @@ from ...common.unit.progress import DONE, WAITING, Goal, progress
 from ...common.unit.records import Machine, Unit, UnitState
 from ...fleetd.leader.host import Host
 from ...messages.errors import CtlError, UsageError
-from ...messages.verdict import time_text
+from ...messages.times import time_text
 from ...store import model
 from .remote import find
 

@@ -18,7 +18,7 @@ from ...client.api import place_of
 from ...client.session import Session, err, mangle, short_id
 from ...common.unit.records import Machine, Unit, UnitState
 from ...messages.errors import CtlError
-from ...messages.verdict import time_text
+from ...messages.times import time_text
 from .names import find_units, listed
 from .table import Column, Columns, fields_of, plain, to_text
 

@@ -20,7 +20,7 @@ from ...client.session import err, out
 from ...messages.access import ALL, DEPLOY, AccessChange, AccessList, Key, Limits
 from ...messages.access_keys import read_key
 from ...messages.errors import CtlError, UsageError
-from ...messages.verdict import time_text
+from ...messages.times import time_text
 from ...plan.access.grants import explain_grant
 from ...plan.access.limits import describe_limits, parse_limits
 from ...spec.protection import parse_duration

@@ -19,7 +19,7 @@ from ...deploy.data_operations import make_request
 from ...deploy.volumes import list_lost
 from ...messages.errors import CtlError, UsageError
 from ...messages.protection import VERIFY, VOLUME, OperationRequest
-from ...messages.verdict import time_text
+from ...messages.times import time_text
 from ...messages.volumes import BACKUP, STANDBY, VolumeStatus, advise_on_loss, size_text
 from ...plan.render.files import build_backup_file
 from ..fleetctl.times import parse_time

@@ -208,7 +208,7 @@ def ls_command(context: Context) -> int:
     ]
     rows.insert(0, ["NAME", "UP", "RELEASE", "STATE", "VERDICT", "CREATED"])
     if any(one.clone_of for one in summaries):
-        from ...messages.verdict import time_text
+        from ...messages.times import time_text
 
         clones = (one.clone_of + f", until {time_text(one.expires)}" * bool(one.expires) for one in summaries)
         rows = [[*row, cell] for row, cell in zip(rows, ["CLONE OF", *clones], strict=True)]

@@ -18,7 +18,8 @@ from ...deploy.data_operations import Deadline
 from ...deploy.volumes import choose, describe, follow_move
 from ...messages.errors import CtlError
 from ...messages.service_names import name_replicas
-from ...messages.verdict import Verdict, time_text
+from ...messages.times import time_text
+from ...messages.verdict import Verdict
 from ...messages.volumes import (
     BACKUP,
     GLOBAL,

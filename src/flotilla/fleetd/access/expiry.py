@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 
 from ... import etcd as e
 from ...messages.access import AccessList, Key
-from ...messages.verdict import time_text
+from ...messages.times import time_text
 from ...store.keys import Keys
 from ...store.model import RecordError, decode_record, encode_record
 from ..leader.notices import Notice

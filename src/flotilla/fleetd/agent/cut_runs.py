@@ -10,7 +10,7 @@ import logging
 import time
 
 from ... import etcd as e
-from ...messages.verdict import time_text
+from ...messages.times import time_text
 from .assignments import Assignments
 
 log = logging.getLogger(__name__)

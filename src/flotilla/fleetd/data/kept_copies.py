@@ -16,7 +16,7 @@ from itertools import takewhile
 from typing import NamedTuple
 
 from ...messages.releases import Application, ReleaseStatus
-from ...messages.verdict import time_text
+from ...messages.times import time_text
 from ...messages.volumes import BEFORE, FULL, FULL_AGAIN, StoredSnapshot, Volume
 from ..leader.notices import Notice
 from ..leader.records import ClusterRecords

@@ -23,7 +23,7 @@ from typing import Any, TypeVar
 
 from ... import etcd as e
 from ...messages.machine_requests import Call
-from ...messages.verdict import time_text
+from ...messages.times import time_text
 from ...messages.volume_calls import (
     EnterPool,
     MarkVolumes,

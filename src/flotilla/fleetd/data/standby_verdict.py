@@ -13,7 +13,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from urllib.parse import urlsplit
 
-from ...messages.verdict import Finding, Verdict, time_text
+from ...messages.times import time_text
+from ...messages.verdict import Finding, Verdict
 from ...messages.volumes import STANDBY, UNCHECKED, StandbyStatus, StoredSnapshot
 from ...store.model import Machine
 from ..leader.host import counted

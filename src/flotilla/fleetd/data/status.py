@@ -13,7 +13,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from ...messages.protection import CHECK, Protection
-from ...messages.verdict import Verdict, time_text
+from ...messages.times import time_text
+from ...messages.verdict import Verdict
 from ...messages.volumes import (
     BACKUP,
     GLOBAL,

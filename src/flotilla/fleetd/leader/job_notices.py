@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from ...common.unit.name import name_timer
 from ...messages.overview import CUT, FAILED, TIMED_OUT, JobRun
 from ...messages.service_names import short_name
-from ...messages.verdict import time_text
+from ...messages.times import time_text
 from ...store.jobs import JobRecord, combine
 from ...store.model import LAUNCHED, Unit
 from .notices import SOON, Notice

@@ -24,7 +24,7 @@ from ...common.unit.records import KEPT, Unit
 from ...messages.protection import CHECK, COMMITTED, MIGRATE, RESTORE
 from ...messages.releases import ReleaseStatus
 from ...messages.service_names import name_replica, short_name
-from ...messages.verdict import time_text
+from ...messages.times import time_text
 from ...messages.volumes import BACKUP, VolumeIndex, advise_on_loss
 from ...store import model
 from ...store.model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
-from ...messages.verdict import time_text
+from ...messages.times import time_text
 
 T = TypeVar("T")
 

@@ -16,7 +16,7 @@ from typing import TypeVar
 from ...messages.data_calls import CheckRepository, CommitBackup, Dump, ListBackups, SaveRelease, SaveVolumes
 from ...messages.machine_requests import Call, MachineRequest
 from ...messages.protection import CHECK, LIVE, SNAPSHOT, STOP, Backup, BackupList, Protection
-from ...messages.verdict import time_text
+from ...messages.times import time_text
 from ...messages.volume_calls import FreezeVolumes, PrepareFreeze
 from ...messages.volumes import Volume, advise_on_loss, size_text
 from ...plan.backups import choose_method, digest_settings, list_dumps

@@ -23,7 +23,7 @@ from ...messages.protection import (
     SavedVolume,
 )
 from ...messages.service_names import short_name
-from ...messages.verdict import format_iso_time, time_text
+from ...messages.times import format_iso_time, time_text
 from ...messages.volumes import BACKUP, STANDBY, StoredSnapshot, Volume, covers, format_aside_label, is_folder
 from ...spec.deployment import Deployment
 from ...store.model import LAUNCHED

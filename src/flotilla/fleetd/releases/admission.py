@@ -23,7 +23,7 @@ from ...messages.machine_calls import InspectImages, ListOutdatedUnits, ListReso
 from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.protection import RestorePlan
 from ...messages.releases import ACTIVE, DEPLOYED, FAILED, Application, ClusterState, ImagePin, ReleaseStatus
-from ...messages.verdict import time_text
+from ...messages.times import time_text
 from ...plan import backups, clones, partial, planner, rollback, schedules, secrets, steps
 from ...plan.access.authorization import Permit, require_grants
 from ...plan.access.needs import Need

@@ -11,7 +11,7 @@ import time
 
 from ...messages.protection import SNAPSHOT
 from ...messages.releases import Application, ReleaseStatus
-from ...messages.verdict import time_text
+from ...messages.times import time_text
 from ...messages.volumes import is_folder
 from ..data.kept_copies import plan_for_migration
 from ..data.users import Users
