@@ -551,6 +551,7 @@ def test_a_unit_whose_volumes_a_restore_has_parted_waits_for_one_move(monkeypatc
         history.come_back(home)
     else:
         history.save_etcd()
+        monkeypatch.setitem(globals(), "POLICY", Policy(accept_losses=("data",)))  # the mount of files goes
         history.deploy({"db": (["rows"], 2)})
         history.begin_move(1, min({A, B, C} - {home}))
         for _phase in range(2):
