@@ -119,7 +119,16 @@ def exposing(port):
 
 
 @pytest.mark.parametrize("volume", ["db:/data", "/srv/db:/data"])
-@pytest.mark.parametrize(("port", "more"), [(5432, {}), (6379, {}), (1, {"announce": [3306]})])
+@pytest.mark.parametrize(
+    ("port", "more"),
+    [
+        (5432, {}),
+        (6379, {}),
+        (1, {"announce": [3306]}),
+        (1, {"announce": [3306], "health": {"command": "true"}}),
+        (1, {"arguments": ["--expose=5432"]}),
+    ],
+)
 def test_replicas_do_not_share_a_database(volume, port, more):
     reports = exposing(port)
     there = running(service_plan([web(volume, **more)], reports=reports), "one")

@@ -20,6 +20,7 @@ from ..messages.releases import ClusterState, ImagePin
 from ..messages.volumes import VolumeIndex, overlaps
 from ..spec.container import Mount
 from ..spec.deployment import Deployment
+from ..spec.run_options import parse_port
 from ..spec.service import Service
 from . import data
 from .render.replica import build_spec
@@ -90,8 +91,10 @@ def _explain_database(service: Service, mount: Mount, pin: ImagePin | None) -> s
     dumped = service.dump if isinstance(service.dump, Mapping) else None
     if service.dump and (dumped is None or any(overlaps(folder, mount.target) for folder in dumped)):
         return "it has a dump"
-    exposed = (port for port in _DATABASE_PORTS if pin and f"{port}/tcp" in pin.ports)
-    ports = _DATABASE_PORTS.intersection((*exposed, *build_spec(service).ready_ports))
+    of_image = (port for port in _DATABASE_PORTS if pin and f"{port}/tcp" in pin.ports)
+    spans = (*map(parse_port, service.config.expose), *service.config.ports)
+    of_spans = (span.target for span in spans if span.protocol == "tcp")
+    ports = _DATABASE_PORTS.intersection((*of_image, *of_spans, *service.announce, *(service.wait_for_ports or ())))
     return f"it has port {min(ports)}" if ports else ""
 
 
