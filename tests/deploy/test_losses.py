@@ -132,6 +132,17 @@ def test_a_forgotten_file_takes_nothing_away_and_a_renamed_one_is_not_missed(tmp
     assert list_refused(write(tmp_path / "b/shop", base=BASE), old) == []
 
 
+def test_each_loss_of_a_forgotten_file_names_that_file(tmp_path: Path) -> None:
+    base = "{services: {db: {image: db, ports: ['8080:80'], volumes: ['/srv/dev:/data']}}}"
+    production = (
+        "{services: {db: {volumes: ['rows:/data']}}, volumes: {rows: {name: rows}}, x-flotilla: {db: {standby: 1m}}}"
+    )
+    first = deploy(write(tmp_path / "shop", base=base, prod=production))
+    forgotten = write(tmp_path / "shop", base=base)
+    assert list_refused(forgotten, first) == ["data:rows", "protection:standby"]
+    assert all("give prod.yaml too" in error for error in deploy(forgotten, first).errors)
+
+
 def test_a_file_for_production_may_take_the_place_of_the_usual_override() -> None:
     usual, production = (Origin(("compose.yaml", name)) for name in ("compose.override.yaml", "production.yaml"))
     assert Checkout(production, unread_files=("compose.override.yaml",)).list_lacking(usual) == []
@@ -151,6 +162,27 @@ def test_another_project_in_a_folder_of_the_same_name_needs_a_name(tmp_path: Pat
     assert deploy(blog, first, ["service"]).errors, "--remove-orphans is in many scripts"
     assert list_refused(replace(blog, name="deploy"), first) == []
     assert list_refused(write(tmp_path / "ci/deploy", compose="services: {db: {image: 'db:2'}}"), first) == []
+
+
+def test_a_repository_without_a_remote_is_not_every_other_one(tmp_path: Path) -> None:
+    def create(owner: str, services: str) -> Sources:
+        sources = write(tmp_path / owner / "deploy", compose=f"services: {{{services}}}")
+        commit = ["-c", "user.name=a", "-c", "user.email=a@example.org", "commit", "--allow-empty", "-m", owner]
+        for words in (["init"], commit):
+            subprocess.run(["git", "-C", tmp_path / owner / "deploy", *words], check=True, capture_output=True)
+        return sources
+
+    first = deploy(create("ada", "wiki: {image: wiki}"))
+    assert list_refused(create("bob", "blog: {image: blog}"), first) == ["application:deploy"]
+    assert list_refused(create("amended", "wiki: {image: 'wiki:2'}, cache: {image: cache}"), first) == []
+    assert list_refused(write(tmp_path / "ada/deploy", compose="services: {blog: {image: blog}}"), first) == []
+
+
+def test_another_project_is_named_before_the_losses_that_follow_from_it(tmp_path: Path) -> None:
+    wiki = "{services: {wiki: {image: wiki}, db: {image: db, volumes: ['data:/data']}}, volumes: {data: {}}}"
+    first = deploy(write(tmp_path / "wiki/deploy", compose=wiki))
+    blog = write(tmp_path / "blog/deploy", compose="services: {blog: {image: blog}, db: {image: db}}")
+    assert list_refused(blog, first) == ["application:deploy", "data:deploy_data"]
 
 
 def test_a_repository_is_known_in_any_folder_and_spelling_and_its_url_is_not_stored(tmp_path: Path) -> None:

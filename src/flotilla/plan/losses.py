@@ -11,7 +11,8 @@ such as another image or the end of a service without data. The leader's rollbac
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
 
 from ..common.network import Route
 from ..messages.losses import Loss, LossKind
@@ -56,7 +57,8 @@ def _list_lost_protections(before: Deployment, after: Deployment) -> Iterator[Lo
 def _is_another_project(old: Origin, new: Origin, before: Deployment, after: Deployment) -> bool:
     """Return whether a description is of another project. Its place alone does not tell: CI has a new one each time."""
     is_related = bool({*old.repositories} & {*new.repositories}) or old.first_commit == new.first_commit != ""
-    if old.folder == new.folder and (is_related or not (old.repositories and new.repositories)):
+    # in git a folder is relative to the repository, so most projects have the same one
+    if old.folder == new.folder and (is_related or not (old.repositories or old.first_commit)):
         return False
     has_other_remotes = bool(old.repositories and new.repositories) and not is_related
     if has_other_remotes and old.first_commit and new.first_commit:
@@ -102,11 +104,22 @@ def _list_lost_routes(before: Sequence[Route], release: Release, after: Deployme
             yield Loss(LossKind.ROUTE, name_route(route), text, "give that too")
 
 
+def _name_lacking(deploy: Deploy | None, origin: Origin | None) -> str:
+    """Return what the earlier release was made of and a deployment is not, such as a file without its ``-f``."""
+    return ", ".join(deploy.checkout.list_lacking(origin)) if deploy and deploy.checkout and origin else ""
+
+
+def _suggest_lacking(losses: Iterable[Loss], lacking: str) -> Iterator[Loss]:
+    """Yield losses with the remedy for their likeliest cause first, if a file is ``lacking``."""
+    for loss in losses:
+        yield replace(loss, remedy=f"give {lacking} too, or {loss.remedy}") if lacking else loss
+
+
 def _list_of_deploy(
     deploy: Deploy, known: Known, release: Release, before: Deployment, after: Deployment, comparison: DataComparison
 ) -> Iterator[Loss]:
     """Yield the losses that only a new description can bring."""
-    origin, checkout, lacking = known.state.earlier.origin, deploy.checkout, ""
+    origin, checkout = known.state.earlier.origin, deploy.checkout
     if origin and checkout:
         if checkout.is_named_by_folder and _is_another_project(origin, checkout.origin, before, after):
             text = (
@@ -115,7 +128,7 @@ def _list_of_deploy(
             )
             yield Loss(LossKind.APPLICATION, after.name, text, "give this one another name with -p")
         yield from _list_missing_paths(origin, checkout, after, known)
-        lacking = ", ".join(checkout.list_lacking(origin))
+    lacking = _name_lacking(deploy, origin)
     # Empty lists are how a playbook says "down". Where there were compose files, they are more likely forgotten.
     if known.state.own_units and (origin or after.services or after.proxies):
         yield from _list_lost_services(before, after, comparison, lacking)
@@ -150,16 +163,17 @@ def _list_all(request: ReleaseRequest, known: Known, plan: ReleasePlan) -> Itera
         return
     before, after = (Deployment.from_json(some.description) or Deployment(name) for some in (earlier, release))
     comparison = DataComparison(before, after, known.state, plan.reports)
-    yield from comparison.list_replaced()
+    lacking = _name_lacking(request.deploy, earlier.origin)
+    yield from _suggest_lacking(comparison.list_replaced(), lacking)
     # The git job returns in this way from a commit that has failed and was not rolled back.
     if known.before_failure and known.before_failure.description == release.description:
         return
     if request.deploy:
         yield from _list_of_deploy(request.deploy, known, release, before, after, comparison)
     if known.state.own_units or any(volume.application == name for volume in known.state.volumes):
-        yield from _list_lost_protections(before, after)
-    yield from list_lost_guards(earlier.network.routes, release.network.routes)
-    yield from list_lost_certificates(earlier.network.routes, release.network.routes)
+        yield from _suggest_lacking(_list_lost_protections(before, after), lacking)
+    yield from _suggest_lacking(list_lost_guards(earlier.network.routes, release.network.routes), lacking)
+    yield from _suggest_lacking(list_lost_certificates(earlier.network.routes, release.network.routes), lacking)
 
 
 def list_losses_of_secrets(template: Deployment | None, replaced: Collection[str]) -> tuple[Loss, ...]:
@@ -177,4 +191,5 @@ def list_losses(request: ReleaseRequest, known: Known, plan: ReleasePlan) -> tup
     found: dict[str, Loss] = {}
     for loss in _list_all(request, known, plan):
         found.setdefault(loss.name, loss)
-    return tuple(found.values())
+    # another project explains all others, and their remedies are not for it
+    return tuple(sorted(found.values(), key=lambda loss: loss.kind != LossKind.APPLICATION))
