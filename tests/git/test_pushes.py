@@ -57,7 +57,8 @@ def push(lab: Lab, text: str, checked: int = 8080, more: str = "") -> str:
 def set_up(lab: Lab, **variables: object) -> str:
     url = f"git://{lab.gateway}/shop.git"
     given = {"service_compose_variables": {"WORD": "s3cret"}, "service_monitor": MONITOR}
-    given["service_accept_losses"] = ["service:notes"]  # commits remove it, and leave its data
+    # Commits remove notes, and leave its data. One adds a service with the same image, which counts as a rename.
+    given["service_accept_losses"] = ["service:notes", "data:shop_notes"]
     return lab.play(
         "from_git.yml", repository=url, compose="compose.yaml", git_interval=2, git_variables=given, **variables
     )
