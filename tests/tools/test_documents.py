@@ -137,8 +137,8 @@ def test_every_key_of_x_fleet_is_described() -> None:
     section = text_of("docs/units.md").partition("## Where a unit runs")[2].partition("\n## ")[0]
     described = set(re.findall(r"^\| .*", section, re.MULTILINE))
     keys = {key for row in described for key in re.findall(r"`([A-Z]\w+)=", row)}
-    older = {key for key in _unit_file._KNOWN if key.startswith("X-")}
-    assert keys == _unit_file._KNOWN - older
+    older = {key for key in _unit_file.KNOWN_KEYS if key.startswith("X-")}
+    assert keys == _unit_file.KNOWN_KEYS - older
 
 
 def test_the_section_of_a_unit_can_be_used() -> None:
