@@ -109,6 +109,13 @@ async def test_after_a_restore_machines_write_their_records_again(machines: Mach
     await wait_async("the other one hears of it", 10, lambda: first.complete(View(SETTINGS, "b")).ready("api") == [API])
 
 
+async def test_a_lost_machine_of_a_restored_etcd_gets_no_route_to_the_own_subnet(machines: Machines) -> None:
+    registry = await machines.start()
+    await put(registry, {"peer/b": PEERS["b"], "peer/lost": replace(PEERS["c"], subnet=PEERS["a"].subnet)})
+    view = registry.complete(View(SETTINGS, "a", {"a": PEERS["a"]}))
+    assert view.peers == {"a": PEERS["a"], "b": PEERS["b"]}
+
+
 async def test_without_etcd_what_is_known_stays_and_outlasts_a_restart(machines: Machines, tmp_path: Path) -> None:
     registry = await machines.start()
     await put(registry, SHOP)

@@ -126,7 +126,10 @@ class Registry:
         keys, kvs = self.keys, self._kvs.values()
         present = {keys.split(kv.key)[1]: _read_presence(kv.value) for kv in self._below(keys.all("presence"))}
         boots = {machine: boot for machine, (boot, _is_cut_off) in present.items() if boot}
-        peers = self.peers(view.settings)
+        # A restored etcd may give this machine's subnet to a lost one. A route to that would replace the bridge's own.
+        own_subnets = {peer.subnet for peer in view.peers.values()}
+        peers = {machine: peer for machine, peer in self.peers(view.settings).items() if peer.subnet not in own_subnets}
+        peers |= view.peers
         applications = checks.applications(decode_all(ApplicationNetwork, keys.network(), kvs))
         known = set(map(keys.endpoints, view.endpoints))
         others = {
@@ -142,7 +145,7 @@ class Registry:
         is_present = self._machine in present
         return replace(
             view,
-            peers={**peers, **view.peers},
+            peers=peers,
             present=frozenset(present),
             cut_off=frozenset(machine for machine, (_boot, is_cut_off) in present.items() if is_cut_off),
             applications=applications if is_present else {**view.applications, **applications},
