@@ -66,3 +66,10 @@
       retries: 4
       delay: 10
       run_once: true
+
+    # Nothing is lost any more, so this only tries them: also those of applications without data.
+    - name: Wait until all applications answer at their addresses
+      ansible.builtin.command:
+        argv: ["{{ __flotilla_look.host.folders.commands }}/flotilla", restore, --lost, --yes]
+      changed_when: false
+      run_once: true

@@ -29,4 +29,5 @@ class ActionModule(ApplicationAction):
         plan = replicas.plan_restart(choose_services(state, asked["services"]))
         if not options.dry_run:
             replicas.restart(plan)
-        return {"changed": True, "replicas": [name_replica(name, one.name) for one in (*plan.stopped, *plan.running)]}
+        names = [name_replica(name, one.name) for one in (*plan.stopped, *plan.running)]
+        return {"changed": True, "replicas": names, "warnings": replicas.warnings}

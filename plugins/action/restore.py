@@ -13,6 +13,7 @@ from ..plugin_utils._application import ClusterAction, Values
 # isort: split
 from ...src.flotilla.client.applications import Cluster
 from ...src.flotilla.deploy.data_operations import Deadline, fetch_restore_plan, make_restore_request, run_operation
+from ...src.flotilla.deploy.reachability import await_addresses
 from ...src.flotilla.deploy.volumes import list_lost
 from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.messages.protection import VOLUME, RestorePlan
@@ -58,12 +59,14 @@ class ActionModule(ClusterAction):
         plan = fetch_restore_plan(cluster, request)
         if not (_repairs(plan, own) or (is_chosen and not _is_restored(plan, statuses))):
             return unchanged
+        warnings = list(plan.warnings)
         if not self._task.check_mode:
             run_operation(cluster, request.pin(plan), deadline)
+            warnings += await_addresses(cluster, name, seconds=deadline.left)
         return {
             "changed": True,
             "volumes": sorted({one.volume.name for one in plan.volumes}),
             "time": format_iso_time(plan.time),
-            "warnings": list(plan.warnings),
+            "warnings": warnings,
             "diff": {"prepared": "\n".join(plan.lines)},
         }

@@ -52,9 +52,9 @@ def _have(cluster: Cluster, asked: Values, deadline: Deadline, check_mode: bool)
     if target is None or target.id == status.volume.machine:
         return _result(name, status.host, status.host)
     plan = cluster.move_volume(MoveRequest(status.volume.name, status.volume.machine, target.id, check_mode))
-    if not check_mode:
-        follow_move(cluster, plan, deadline, partial(poll_units, cluster, deadline), partial(time.sleep, 1))
-    return _result(name, status.host, plan.host, plan.units)
+    await_up = partial(poll_units, cluster, deadline)
+    warnings = [] if check_mode else follow_move(cluster, plan, deadline, await_up, partial(time.sleep, 1))
+    return {**_result(name, status.host, plan.host, plan.units), "warnings": warnings}
 
 
 class ActionModule(ClusterAction):

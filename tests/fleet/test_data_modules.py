@@ -16,6 +16,7 @@ from test_operations import await_first_backup
 
 from flotilla.deploy import data_operations
 from flotilla.deploy.data_operations import Deadline, make_request, run_operation
+from flotilla.messages.connections import TIMED_OUT
 from flotilla.messages.errors import CtlError, UnreachableError
 from flotilla.messages.protection import Operation, Protection
 
@@ -82,6 +83,15 @@ def list_changes(results, name):
     runs = [results[f"{name}{end}"] for end in ("_tried", "", "_again")]
     assert not any(run.get("failed") for run in runs), runs
     return [run["changed"] for run in runs]
+
+
+def test_a_restore_fails_if_an_address_no_longer_answers(deployed: Shop) -> None:
+    served = {**FILE, "services": {"db": {**FILE["services"]["db"], "ports": ["8080:80"]}}}
+    (deployed.folder / "compose.yaml").write_text(json.dumps(served))
+    deployed.ok("up")
+    deployed.cluster.outcomes[8080] = TIMED_OUT
+    result = play(deployed, once("restore", "restore", application="shop", time="2999-01-01", timeout=5))["restore"]
+    assert (result["failed"], "shop-db does not answer at" in result["msg"]) == (True, True), result
 
 
 def test_a_backup_is_made_verified_and_restored_once(deployed: Shop) -> None:

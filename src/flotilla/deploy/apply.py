@@ -47,7 +47,7 @@ from .follow import (
     submit,
 )
 from .image_supply import ImageOptions, ImageSupply, make_inspection
-from .reachability import list_untried, try_addresses
+from .reachability import await_addresses, list_untried, try_addresses
 from .takeover import taking_over
 
 
@@ -225,6 +225,8 @@ class _Run:
         self._require_machines(plan, status is not None)
         if not plan.clone and any(service.standby for service in deploy.deployment.services):
             await_standby(self._cluster, self._name, self._observer.note)
+            if status:  # its services may have restarted for the standby, after their verdict
+                await_addresses(self._cluster, self._name)
         return Outcome(self._state, plan, status, self._other_changes)
 
     # the plan

@@ -33,6 +33,7 @@ from .follow import (
     submit,
     until_ended,
 )
+from .reachability import await_addresses
 
 
 def _carry_out(
@@ -152,12 +153,16 @@ def roll_back(cluster: Cluster, state: ClusterState, number: int, options: Optio
         if status and status.state != ROLLED_BACK:
             raise ReleaseFailedError(state.application.name, status)
         await_network(cluster, state.application.name)
+        for text in await_addresses(cluster, state.application.name):
+            observer.warn(text)
         return Outcome(state, ReleasePlan(), status)
     request = replace(options.make_request(state), roll_back=RollBack(number))
     outcome = _carry_out(cluster, state, request, options, observer)
     deployment = Deployment.from_json(outcome.plan.release.description)
     if deployment and any(one.standby for one in deployment.services) and not options.dry_run:
         await_standby(cluster, state.application.name, observer.note)
+        if outcome.status:  # its services may have restarted for the standby, after their verdict
+            await_addresses(cluster, state.application.name)
     return outcome
 
 

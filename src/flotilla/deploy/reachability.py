@@ -5,7 +5,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+import math
+import time
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -16,7 +18,10 @@ from ..messages.machine_calls import Connect, IdentifyFirewall
 from ..messages.machine_requests import MachineRequest
 from ..messages.releases import ClusterState, Release
 from ..plan.addresses import list_addresses, order_machines
-from ..plan.reachability import AddressTrial
+from ..plan.reachability import AddressTrial, find_lost, format_key, list_advice, list_answered
+
+#: Seconds that an address has to answer again, and between two tries. No watch has given its service time to warm up.
+RETURN_SECONDS, PAUSE_SECONDS = 60.0, 2.0
 
 
 def connect(cluster: Cluster, attempts: Sequence[Attempt]) -> dict[int, Result]:
@@ -34,14 +39,47 @@ def identify_firewalls(cluster: Cluster, machines: Iterable[str]) -> dict[str, F
     return {}
 
 
-def try_addresses(cluster: Cluster, release: Release, before: ClusterState) -> list[AddressReport]:
-    """Return a report on each address of a release that is up."""
-    release = replace(release, undo_network=before.own_network)
-    trial, results = AddressTrial(release, before.machines, before.application.base[0]), {}
+def _try(cluster: Cluster, release: Release, state: ClusterState) -> AddressTrial:
+    release = replace(release, undo_network=state.own_network)
+    trial, results = AddressTrial(release, state.machines, state.application.base[0]), {}
     with suppress(CtlError):  # the release is up all the same, and each report says that nothing was tried
         results = connect(cluster, trial.attempts)
     trial.record(results)
+    return trial
+
+
+def try_addresses(cluster: Cluster, release: Release, before: ClusterState) -> list[AddressReport]:
+    """Return a report on each address of a release that is up."""
+    trial = _try(cluster, release, before)
     return trial.conclude(identify_firewalls(cluster, trial.list_suspect_machines()))
+
+
+def await_addresses(
+    cluster: Cluster, application: str, units: Collection[str] | None = None, seconds: float = math.inf
+) -> list[str]:
+    """Return when the addresses of services that were started again answer, by the rule for a release.
+
+    Raises CtlError for one that has answered before. Returns a warning for each other one that does not, as it may be
+    closed on purpose.
+
+    :param units: the names of those that were started; None for all of the application
+    :param seconds: what is left of the caller's time
+    """
+    end = time.monotonic() + min(seconds, RETURN_SECONDS)
+    while True:
+        state = cluster.state(application)
+        started = [unit for unit in state.own_units if units is None or unit.name in units]
+        trial = _try(cluster, state.release, state)
+        tried = list(zip(trial.addresses, trial.conclude({}), strict=True))
+        lost = find_lost(started, tried, list_answered(state.application, trial.addresses))
+        if not lost:
+            keys = {format_key(address.route) for address in trial.addresses}
+            return [report.message for report in find_lost(started, tried, keys)]
+        if time.monotonic() >= end:
+            advice = list_advice(trial.conclude(identify_firewalls(cluster, trial.list_suspect_machines())))
+            texts = "; ".join(f"{report.message}, and did before" for report in lost[:3])
+            raise CtlError("\n  ".join([f"The replicas of {application} are started, but {texts}", *advice]))
+        time.sleep(PAUSE_SECONDS)
 
 
 def list_untried(release: Release, before: ClusterState) -> list[AddressReport]:

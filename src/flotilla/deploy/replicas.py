@@ -21,6 +21,7 @@ from ..spec import order
 from ..spec.deployment import Deployment
 from ..spec.service import Service
 from .follow import await_network, check_unlocked
+from .reachability import await_addresses
 
 #: Returns when units have reached these goals. Raises CtlError if one does not.
 AwaitGoals = Callable[[Sequence[Goal]], None]
@@ -77,11 +78,15 @@ def poll_goals(cluster: Cluster, application: str, seconds: float, goals: Sequen
 
 
 class Replicas:
-    """The replicas of one application. Methods take the cluster's names of services, and raise CtlError."""
+    """The replicas of one application. Methods take the cluster's names of services, and raise CtlError.
+
+    :ivar warnings: about the addresses of what was started
+    """
 
     def __init__(self, cluster: Cluster, state: ClusterState, await_goals: AwaitGoals) -> None:
         self._cluster, self._state, self._await_goals = cluster, require_application(state), await_goals
         self._name, self._services = state.application.name, _read_services(state.release)
+        self.warnings: list[str] = []
 
     def _add_guests(self, named: Sequence[str]) -> list[str]:
         """Return these services, and those in their namespaces, which stop and start with them."""
@@ -117,6 +122,10 @@ class Replicas:
             self._await(group, "launched")
             await_network(self._cluster, self._name)
 
+    def _await_addresses(self, services: Collection[str]) -> None:
+        units = {unit.name for unit in self._state.own_units if unit.service in services}
+        self.warnings += await_addresses(self._cluster, self._name, units)
+
     def start(self, named: Sequence[str]) -> list[StoredUnit]:
         """Start services and those that they depend on, as docker compose does. Returns the units that were down."""
         if not any(self._list_lasting(named, state) for state in ("loaded", "launched")):
@@ -132,6 +141,7 @@ class Replicas:
             self._launch(units)
         else:
             await_network(self._cluster, self._name)
+        self._await_addresses(services)
         return units
 
     def stop(self, named: Sequence[str]) -> list[StoredUnit]:
@@ -183,3 +193,4 @@ class Replicas:
                 await_network(self._cluster, self._name)  # before the next one stops
             on_restart(unit)
         self._launch(plan.guests)
+        self._await_addresses({unit.service for units in plan for unit in units})

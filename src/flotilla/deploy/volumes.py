@@ -19,6 +19,7 @@ from ..messages.times import format_iso_time
 from ..messages.volumes import BACKUP, RECORDED, STANDBY, MovePlan, StandbyStatus, VolumeStatus
 from .data_operations import Deadline, read_patiently
 from .follow import await_network
+from .reachability import await_addresses
 from .replicas import AwaitGoals
 
 
@@ -112,8 +113,8 @@ def follow_move(
     await_goals: AwaitGoals,
     pause: Callable[[], None],
     on_stop: Callable[[], None] = lambda: None,
-) -> None:
-    """Return when a move's volumes are on the target, its units are up, and all machines lead to them. Raises CtlError.
+) -> list[str]:
+    """Return warnings when a move's volumes are on the target, and its units are up and answer. Raises CtlError.
 
     :param pause: returns when there may be news of volumes
     :param on_stop: is called once, when the units are told to stop
@@ -128,5 +129,8 @@ def follow_move(
         raise CtlError(
             f"{error}\n{plan.volumes[0].name} is on {plan.host} now, but not all of its replicas are up."
         ) from None
+    warnings, has_started = [], any(unit.desired_state == "launched" for unit in units)
     for application in sorted({volume.application for volume in plan.volumes} - {""}) if units else ():
         await_network(cluster, application)
+        warnings += await_addresses(cluster, application, seconds=deadline.left) if has_started else []
+    return warnings

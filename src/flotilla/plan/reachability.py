@@ -5,14 +5,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from http import HTTPStatus
 from typing import NamedTuple
 
 from ..common.network import Route
 from ..messages import connections as c
 from ..messages.connections import AddressReport, Firewall, Result
-from ..messages.releases import ClusterMachine, Release
+from ..messages.releases import Application, ClusterMachine, Release, StoredUnit
 from .addresses import Address, Probe, list_addresses, order_machines, plan_probes
 
 _NO_SERVICE = (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
@@ -195,6 +195,37 @@ class AddressTrial:
             _conclude(address, own, _group_by_firewall(self._list_suspects(address, own), firewalls))
             for address, own in self._findings
         ]
+
+
+def format_key(route: Route) -> str:
+    """Return what names an address in all releases."""
+    return " ".join(map(str, route.key))
+
+
+def find_lost(
+    units: Sequence[StoredUnit], tried: Sequence[tuple[Address, AddressReport]], answered: Collection[str]
+) -> list[AddressReport]:
+    """Return the reports on addresses that no longer answer, although their services are to run and have machines."""
+    running = {unit.service for unit in units if unit.state == "launched" and not unit.unplaced}
+    return [
+        report
+        for address, report in tried
+        if report.answers is False and address.route.service in running and format_key(address.route) in answered
+    ]
+
+
+def list_answered(application: Application, addresses: Sequence[Address]) -> set[str]:
+    """Return the keys of the addresses that have answered when the current release was judged, or before one began.
+
+    :param addresses: those of the current release, in the order of the reports in its status
+    """
+    current, latest = application.current, application.latest
+    if not (current and latest):
+        return set()
+    # a release that was rolled back has taken the reports of the current one away, and has tried them itself
+    judged = zip(addresses, current.addresses, strict=False)
+    answering = (format_key(address.route) for address, report in judged if report.answers)
+    return {*answering, *(current.answered or ()), *(latest.answered or ())}
 
 
 def list_advice(reports: Iterable[AddressReport]) -> list[str]:

@@ -10,15 +10,17 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 
 from ...client.session import err, out, tell
 from ...deploy import data_operations, operations
 from ...deploy.application import list_secret_names
 from ...deploy.backup_settings import read_backup_settings
 from ...deploy.data_operations import make_request
+from ...deploy.reachability import await_addresses
 from ...deploy.volumes import list_lost
 from ...messages.errors import CtlError, UsageError
-from ...messages.protection import VERIFY, VOLUME, OperationRequest
+from ...messages.protection import VERIFY, VOLUME, Operation, OperationRequest
 from ...messages.times import time_text
 from ...messages.volumes import BACKUP, STANDBY, VolumeStatus, advise_on_loss, size_text
 from ...plan.render.files import build_backup_file
@@ -27,17 +29,24 @@ from .context import Context, confirm
 from .show import print_records
 
 
-def run_operation(context: Context, request: OperationRequest) -> None:
-    """Have the cluster carry out an operation, and print its steps and its result. Raises CtlError."""
+def run_operation(context: Context, request: OperationRequest) -> Operation:
+    """Have the cluster carry out an operation, print its steps and its result, and return it. Raises CtlError."""
     try:
         operation = data_operations.run_operation(context.cluster, request, data_operations.Deadline(), tell)
     except KeyboardInterrupt:
         err(f"\n{data_operations.GOES_ON}")
         raise
     out("\n".join(operation.result))
+    return operation
 
 
-def _try_each(work: Callable[[str], None], subjects: Iterable[str]) -> None:
+def try_addresses(context: Context, application: str) -> None:
+    """Return when an application answers where it has before, and warn of its other addresses. Raises CtlError."""
+    for text in await_addresses(context.cluster, application) if application else ():
+        err(f"warning: {text}")
+
+
+def _try_each(work: Callable[[str], object], subjects: Iterable[str]) -> None:
     """Do some work for each subject, and then raise CtlError with all failures."""
     errors = []
     for subject in subjects:
@@ -110,8 +119,9 @@ def _restore(context: Context, request: OperationRequest) -> None:
         out(f"{context.name} is not deployed: run 'flotilla up'.")
 
 
-def _restore_lost(statuses: Sequence[VolumeStatus], restore: Callable[[str], None]) -> None:
-    """Restore each application that waits for lost data, and name those that have lost some and are not deployed."""
+def _restore_lost(statuses: Sequence[VolumeStatus], restore: Callable[[str], None]) -> list[str]:
+    """Restore and return each application that waits for lost data. Name those with lost data that are not deployed."""
+    restored = []
 
     def restore_if_lost(application: str) -> None:
         own = [one for one in statuses if one.volume.application == application]
@@ -119,6 +129,7 @@ def _restore_lost(statuses: Sequence[VolumeStatus], restore: Callable[[str], Non
             if not application:
                 raise CtlError(f"{awaited} is lost, and belongs to no application: {advise_on_loss(awaited)}")
             restore(application)
+            restored.append(application)
         elif application and list_lost(own):
             err(
                 f"{application} has lost data, and is left out because it is not deployed: run 'flotilla restore' in"
@@ -126,6 +137,12 @@ def _restore_lost(statuses: Sequence[VolumeStatus], restore: Callable[[str], Non
             )
 
     _try_each(restore_if_lost, sorted({one.volume.application for one in statuses}))
+    return restored
+
+
+def _list_running(context: Context) -> list[str]:
+    """Return the applications that are meant, and of which a replica is up."""
+    return [row.name for row in context.cluster.applications() if row.up and context.given_name in ("", row.name)]
 
 
 def restore_command(context: Context) -> int:
@@ -144,9 +161,14 @@ def restore_command(context: Context) -> int:
 
     statuses = context.cluster.take_inventory().volumes
     if given.lost:
-        _restore_lost([one for one in statuses if context.given_name in ("", one.volume.application)], restore)
+        meant = [one for one in statuses if context.given_name in ("", one.volume.application)]
+        # a second run must not end well while what the first has restored does not answer
+        started = _restore_lost(meant, restore) or _list_running(context)
     else:
         restore(context.name, _lend_settings(context) if asked.origin in ("", BACKUP) else "")
+        started = [context.name]
+    if not given.dry_run:  # only now, as one application may need another
+        _try_each(partial(try_addresses, context), started)
     return 0
 
 

@@ -50,11 +50,17 @@ def _tell(context: Context, units: Sequence[StoredUnit], done: str) -> None:
         out(f"{'the schedule of ' * is_job}{short_name(context.name, service)} {done}")
 
 
+def _warn(replicas: Replicas) -> None:
+    for text in replicas.warnings:
+        err(f"warning: {text}")
+
+
 def restart_command(context: Context) -> int:
     replicas = _open_replicas(context)
     plan = replicas.plan_restart(context.services(context.arguments.services))
     replicas.restart(plan, lambda unit: tell(f"{name_replica(context.name, unit.name)} is restarted"))
     _tell(context, plan.stopped, "is started")
+    _warn(replicas)
     return 0
 
 
@@ -102,5 +108,7 @@ def start_command(context: Context) -> int:
         if len(jobs) < len(named):
             raise UsageError("some of these are jobs, which run to their end: start them by a command of their own")
         return max(_run_job(context, unit) for unit in jobs)
-    _tell(context, _open_replicas(context).start(named), "is started")
+    replicas = _open_replicas(context)
+    _tell(context, replicas.start(named), "is started")
+    _warn(replicas)
     return 0

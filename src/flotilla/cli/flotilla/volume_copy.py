@@ -25,7 +25,7 @@ from ...messages.stream_calls import ExportVolume, ImportVolume, Target
 from ...messages.volume_calls import InspectVolume
 from ...messages.volumes import STANDBY, VOLUME_NAME, Volume, VolumeStatus, is_folder
 from . import archives
-from .backups import run_operation
+from .backups import run_operation, try_addresses
 from .context import Context, confirm
 from .volumes import chosen, take_inventory
 
@@ -37,6 +37,10 @@ def _plan_copy(context: Context, request: OperationRequest) -> RestorePlan:
         err("\n".join(plan.lines))
         confirm(context, "Copy?")
     return plan
+
+
+def _exchange(context: Context, request: OperationRequest) -> None:
+    try_addresses(context, run_operation(context, request).application)
 
 
 def _copy_in(context: Context, folder: Path, request: OperationRequest) -> None:
@@ -54,7 +58,7 @@ def _copy_in(context: Context, folder: Path, request: OperationRequest) -> None:
         with contextlib.suppress(CtlError):
             context.cluster.ask(MachineRequest.of(DiscardStaged(plan), machines=[machine]))
         raise
-    run_operation(context, replace(request, machine=machine))
+    _exchange(context, replace(request, machine=machine))
 
 
 def _copy_out(context: Context, source: VolumeStatus, folder: Path) -> None:
@@ -95,7 +99,7 @@ def _copy(context: Context, source: str, target: str, machine: str) -> None:
     )
     if target.endswith(":"):
         request = replace(request, origin=VOLUME, source=found.volume.name, machine=found.volume.machine)
-        run_operation(context, request.pin(_plan_copy(context, request)))
+        _exchange(context, request.pin(_plan_copy(context, request)))
     else:
         _copy_out(context, found, Path(target))
 

@@ -171,7 +171,9 @@ def _follow_move(context: Context, plan: MovePlan, status: VolumeStatus) -> int:
     try:
         with closing(wait.Events(context.session.client)) as events:
             await_news = partial(events.pause, {"volume"}, 5.0)
-            follow_move(context.cluster, plan, Deadline(), partial(await_goals, context), await_news, on_stop)
+            await_up = partial(await_goals, context)
+            for text in follow_move(context.cluster, plan, Deadline(), await_up, await_news, on_stop):
+                err(f"warning: {text}")
     except KeyboardInterrupt:
         err(f"\nThe cluster goes on with the move. To end it: flotilla volume move --cancel {name}")
         raise

@@ -5,17 +5,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from ...common.network import Route
 from ...messages.connections import AddressReport
-from ...messages.releases import Release, StoredUnit
+from ...messages.releases import Release
 from ...messages.verdict import Finding, Verdict
-from ...plan.addresses import Address
 from ...spec.deployment import Deployment
 from ...spec.run_options import parse_port
-from ...store.model import LAUNCHED
 
 _MOST_TOLD = 3  # sentences in one verdict
 
@@ -59,23 +56,6 @@ def judge(evidence: Evidence, now: float) -> Verdict:
         answering = sum(bool(one.answers) for one in evidence.addresses)
         text += f"; addresses that answer: {answering} of {len(evidence.addresses)}"
     return Verdict(Finding.PROVED, text, now)
-
-
-def format_key(route: Route) -> str:
-    """Return what names an address in all releases."""
-    return " ".join(map(str, route.key))
-
-
-def find_lost(
-    units: Sequence[StoredUnit], tried: Sequence[tuple[Address, AddressReport]], answered: Collection[str]
-) -> list[AddressReport]:
-    """Return the reports on addresses that no longer answer, although their services are to run and have machines."""
-    running = {unit.service for unit in units if unit.state == LAUNCHED and not unit.unplaced}
-    return [
-        report
-        for address, report in tried
-        if report.answers is False and address.route.service in running and format_key(address.route) in answered
-    ]
 
 
 def list_exposed_ports(release: Release) -> dict[str, set[int]]:

@@ -20,7 +20,7 @@ from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.releases import Application, Release, ReleaseStatus, StoredUnit
 from ...messages.service_names import name_replica, short_name
 from ...plan import network_faults
-from ...plan.reachability import AddressTrial
+from ...plan.reachability import AddressTrial, find_lost, format_key
 from ...runtime.link import Link, MachineCall
 from ...runtime.tasks import cancel_and_wait
 from ...store.model import LAUNCHED
@@ -89,7 +89,7 @@ class Watch:
         """Return the keys of the addresses that answer before the release has changed anything."""
         await self._try(trial := self._plan_trial(replace(self._release, network=self._release.undo_network)))
         tried = zip(trial.addresses, trial.conclude({}), strict=True)
-        return tuple(judgement.format_key(address.route) for address, report in tried if report.answers)
+        return tuple(format_key(address.route) for address, report in tried if report.answers)
 
     async def _identify_firewalls(self, machines: Iterable[str]) -> dict[str, Firewall]:
         reports = await self._ask(machines, MachineRequest.of(IdentifyFirewall()))
@@ -110,7 +110,7 @@ class Watch:
             faults = await self._list_network_faults()
             await self._try(trial := self._plan_trial(self._release))
             tried = list(zip(trial.addresses, trial.conclude({}), strict=True))
-            lost = judgement.find_lost(self._list_units(), tried, self._status.answered or ())
+            lost = find_lost(self._list_units(), tried, self._status.answered or ())
             if not (faults or lost) or time.monotonic() >= end:
                 break
             await asyncio.sleep(ANSWERS_SECONDS)
