@@ -206,6 +206,17 @@ class ListResources(Call[Resources]):
 
 
 @dataclass(frozen=True)
+class FindDatabases(Call[Mapping[str, Mapping[str, str]]]):
+    """Return for each of these volumes and folders the kinds of the databases in it, by their relative paths."""
+
+    name = "find-databases"
+    seconds = LOOK_SECONDS
+    empty = _NOTHING
+
+    names: tuple[str, ...]
+
+
+@dataclass(frozen=True)
 class EngineVersion:
     """The result of :class:`IdentifyEngine`, such as "podman" and "4.3.1"."""
 

@@ -30,6 +30,7 @@ from ..messages.errors import CtlError
 from ..messages.machine_requests import Call, Image, MachineReport, MachineRequest
 from ..messages.volumes import UNRECORDED, is_folder
 from . import supervisor
+from .databases import find_databases
 from .foreign_containers import describe_foreign
 from .images import images, pull
 from .programs import output, run
@@ -73,6 +74,11 @@ def _list_resources(_context: Context, call: calls.ListResources) -> calls.Resou
         existing=tuple(filter(os.path.exists, call.folders)),
         system=tuple(filter(is_of_system, call.folders)),
     )
+
+
+def _find_databases(_context: Context, call: calls.FindDatabases) -> dict[str, dict[str, str]]:
+    storages = map(Storage, call.names)
+    return {storage.name: find_databases(Path(storage.bound or storage.path)) for storage in storages if storage.path}
 
 
 def _identify_engine(_context: Context, _call: calls.IdentifyEngine) -> calls.EngineVersion:
@@ -290,6 +296,7 @@ HANDLERS: Mapping[type[Call[Any]], Callable[[Context, Any], object]] = {
     calls.DeliverImage: _deliver_image,
     calls.ListOutdatedUnits: _list_outdated_units,
     calls.ListResources: _list_resources,
+    calls.FindDatabases: _find_databases,
     calls.FindUnknownHosts: _find_unknown_hosts,
     calls.IdentifyEngine: _identify_engine,
     calls.ProbeFirewall: _probe_firewall,

@@ -13,10 +13,12 @@ from __future__ import annotations
 import posixpath
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import islice
+from pathlib import PurePosixPath
 
-from ..messages.machine_calls import ListResources
-from ..messages.machine_requests import MachineReport
-from ..messages.releases import ClusterState, ImagePin
+from ..messages.machine_calls import FindDatabases, ListResources
+from ..messages.machine_requests import MachineReport, MachineRequest
+from ..messages.releases import ClusterState, ImagePin, Release
 from ..messages.volumes import VolumeIndex, overlaps
 from ..spec.container import Mount
 from ..spec.deployment import Deployment
@@ -98,22 +100,78 @@ def _explain_database(service: Service, mount: Mount, pin: ImagePin | None) -> s
     return f"it has port {min(ports)}" if ports else ""
 
 
-def find_database_errors(services: Iterable[Service], before: Deployment, pins: Iterable[ImagePin]) -> Iterator[str]:
-    """Yield an error for each settled service whose replicas would begin to share the files of a database."""
-    images = {pin.reference: pin for pin in pins}
+def _list_newly_shared(services: Iterable[Service], before: Deployment) -> Iterator[tuple[Service, Mount]]:
+    """Yield the mounts that replicas would begin to share, unless the user has called that safe."""
     for service in services:
         allowed = {*map(posixpath.normpath, service.concurrent_volumes)}
         old = before.service(service.name)
         if old and (old.replicas or 1) > 1 and not old.separate_data:  # they run with these already
             allowed |= {mount.source for mount in data.list_disk_mounts(old) if not mount.read_only}
-        for mount in (mount for mount in _list_shared(service) if mount.source not in allowed):
-            if reason := _explain_database(service, mount, images.get(service.image)):
-                slot = "{{.Task.Slot}}" if service.compose_config else "%i"
-                yield (
-                    f"service {service.name} is a database, as {reason}, and {service.replicas} replicas would corrupt"
-                    f" {mount.source} at {mount.target}: run one replica, or give each its own volume with {slot} in"
-                    " the name; if no database is in it, mount it read-only or list it in concurrent_volumes"
-                )
+        yield from ((service, mount) for mount in _list_shared(service) if mount.source not in allowed)
+
+
+def _explain_refusal(service: Service, mount: Mount, reason: str) -> str:
+    slot = "{{.Task.Slot}}" if service.compose_config else "%i"
+    return (
+        f"service {service.name} is a database, as {reason}, and {service.replicas} replicas would corrupt"
+        f" {mount.source} at {mount.target}: run one replica, or give each its own volume with {slot} in"
+        " the name; if no database is in it, mount it read-only or list it in concurrent_volumes"
+    )
+
+
+def find_database_errors(services: Iterable[Service], before: Deployment, pins: Iterable[ImagePin]) -> Iterator[str]:
+    """Yield an error for each settled service whose description shows that its replicas would share a database."""
+    images = {pin.reference: pin for pin in pins}
+    for service, mount in _list_newly_shared(services, before):
+        if reason := _explain_database(service, mount, images.get(service.image)):
+            yield _explain_refusal(service, mount, reason)
+
+
+class SharedFiles:
+    """Judges what the replicas of a release would begin to share by the files that machines have there."""
+
+    def __init__(self, release: Release, state: ClusterState) -> None:
+        self._state, self._pins = state, {pin.reference: pin for pin in release.images}
+        self._services = (Deployment.from_json(release.description) or Deployment("")).services
+        before = Deployment.from_json(state.release.description) or Deployment("")
+        self._shared = list(_list_newly_shared(self._services, before))
+
+    def make_request(self) -> MachineRequest | None:
+        """Return what to ask the machines; None if nothing would begin to be shared."""
+        names = tuple(sorted({mount.source for _service, mount in self._shared}))
+        return MachineRequest.of(FindDatabases(names)) if names else None
+
+    def _is_anothers(self, folder: PurePosixPath, service: Service, mount: Mount) -> bool:
+        """Return whether a database that a service sees is run by another: one that is known for it, or is nearer."""
+        depth = len(PurePosixPath(mount.source, mount.part).parts)
+        return any(
+            len(place.parts) > depth or _explain_database(other, theirs, self._pins.get(other.image))
+            for other in self._services
+            for theirs in data.local_mounts(other)
+            if other.name != service.name and not theirs.read_only
+            if folder.is_relative_to(place := PurePosixPath(theirs.source, theirs.part))
+        )
+
+    def _judge(self, service: Service, mount: Mount, reports: Sequence[MachineReport]) -> Iterator[str]:
+        homes = [volume for volume in self._state.volumes if overlaps(volume.name, mount.source)]
+        answers = {report.machine: report.get(FindDatabases) for report in reports if not report.failure}
+        for volume in (volume for volume in homes if volume.used and volume.machine not in answers):
+            yield (
+                f"the replicas of service {service.name} would share {mount.source}, and"
+                f" {self._state.machine_name(volume.machine)} has not told whether a database is in it: try again when"
+                " it is well (see 'flotilla status'), or list it in concurrent_volumes"
+            )
+        top = PurePosixPath(mount.source, mount.part)
+        for machine in sorted({volume.machine for volume in homes} or answers):
+            for path, kind in answers.get(machine, {}).get(mount.source, {}).items():
+                folder = PurePosixPath(mount.source, path)
+                if folder.is_relative_to(top) and not self._is_anothers(folder, service, mount):
+                    seen = PurePosixPath(mount.target, folder.relative_to(top))
+                    yield _explain_refusal(service, mount, f"it has the files of {kind} in {seen}")
+
+    def find_errors(self, reports: Sequence[MachineReport]) -> tuple[str, ...]:
+        """Return an error for each mount that holds a database, or may."""
+        return tuple(error for pair in self._shared for error in islice(self._judge(*pair, reports), 1))
 
 
 def find_scale_errors(service: Service, application: str) -> list[str]:

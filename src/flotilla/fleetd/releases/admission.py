@@ -30,6 +30,7 @@ from ...plan.access.needs import Need
 from ...plan.errors import PlanError
 from ...plan.release import Known, ReleasePlan, list_served_certificates
 from ...plan.render.files import ClusterFile, files_of
+from ...plan.replica_data import SharedFiles
 from ...plan.secrets import Secrets
 from ...spec import secret_uses
 from ...spec.deployment import Deployment
@@ -253,7 +254,16 @@ class Admission:
             assert request.deploy is not None
             await asyncio.to_thread(permit.check_volumes, request.deploy.deployment, reports)
             plan = await asyncio.to_thread(planner.plan_request, request, replace(known, reports=reports))
+        if plan.changes and (request.deploy or request.scale) and not plan.refusals:
+            plan = replace(plan, errors=await self._judge_shared_files(request, plan, known.state))
         return plan if plan.refusals else await self._add_steps(plan, prepared, known)
+
+    async def _judge_shared_files(
+        self, request: ReleaseRequest, plan: ReleasePlan, state: ClusterState
+    ) -> tuple[str, ...]:
+        shared = await asyncio.to_thread(SharedFiles, plan.release, state)
+        question = shared.make_request()
+        return shared.find_errors(await self._ask(state.application.name, request, question)) if question else ()
 
     async def _add_steps(self, plan: ReleasePlan, prepared: Prepared, known: Known) -> ReleasePlan:
         staged = [(await self._put(file, dry_run=True))[0] for file in steps.stage_certificates(prepared.files, known)]
