@@ -17,6 +17,8 @@ from flotilla.plan.backups import choose_method
 from flotilla.spec.deployment import Deployment
 
 BACKUP = {"target": "rest:https://me:staple@backup.example/", "password": "correct horse"}
+SFTP = {"target": "sftp:b:/b", "password": "word"}
+KEY, HOST_KEY = "-----BEGIN OPENSSH PRIVATE KEY-----\nhorse", "ssh-ed25519 AAAAC3Nz"
 DB = {"image": "x", "volumes": ["data:/data"]}
 AGENT = {"image": "x", "volumes": ["more:/data"], "deploy": {"mode": "global"}}
 TWO = [report("one"), report("two")]
@@ -100,6 +102,13 @@ def test_what_stays_behind_on_a_machine_with_a_standby_is_named(files: Files) ->
         ({"backup": {**BACKUP, "times": "0 3 * * *"}}, "calendar event"),
         ({"backup": {**BACKUP, "target": "./backups"}}, "absolute path"),
         ({"backup": {**BACKUP, "target": "rclone::ftp,host=b,pass=staple:backups"}}, "in backup.environment"),
+        ({"backup": {**BACKUP, "target": "/b", "ssh_key": KEY, "host_key": HOST_KEY}}, "begins with sftp:"),
+        ({"backup": {**SFTP, "ssh_key": KEY}}, "ssh-keyscan"),
+        ({"backup": {**SFTP, "ssh_key": KEY, "host_key": "SHA256:fingerprint"}}, "host_key has no public key"),
+        ({"backup": {**SFTP, "ssh_key": KEY, "host_key": f"@revoked b {HOST_KEY}"}}, "host_key has no public key"),
+        ({"backup": {**SFTP, "host_key": HOST_KEY}}, "ssh_key has no private key"),
+        ({"backup": {**SFTP, "ssh_key": "/root/.ssh/horse", "host_key": HOST_KEY}}, "ssh_key has no private key"),
+        ({"backup": {**SFTP, "ssh_key": "", "host_key": HOST_KEY}}, "ssh_key is empty"),
         ({"db": {"dump": "postgres"}}, "without the application's backup"),
         ({"backup": BACKUP, "db": {"dump": "pg_dump shop"}}, "neither postgres nor a mapping"),
         ({"backup": BACKUP, "db": {"dump": {"/other": "tar"}}}, "is in no volume"),

@@ -21,6 +21,7 @@ from flotilla.fleetd.releases.secrets import SecretStore
 from flotilla.messages.protection import Backup, BackupList, SavedVolume
 from flotilla.messages.volumes import Volume
 from flotilla.node.backups import choose_expired
+from flotilla.plan.render.files import name_backup_file
 from flotilla.spec.deployment import Deployment
 from flotilla.store.model import encode_record
 from flotilla.store.promises import Promiser, Promisers
@@ -195,6 +196,29 @@ def test_a_new_cluster_needs_only_the_folder_and_the_password(saved: Shop, monke
     assert not saved.cluster.units(), "the folder may have only been meant to say where the backups are"
     assert "another cluster, with core-a, has" in saved.ok("up")
     assert (read_running_password(saved), WEB in saved.cluster.running()) == ("first-db_password", True)
+
+
+def test_a_new_cluster_reaches_an_sftp_target_with_the_keys_of_its_settings(saved: Shop) -> None:
+    key = "-----BEGIN OPENSSH PRIVATE KEY-----\nhorse\n-----END OPENSSH PRIVATE KEY-----\n"
+    login = {"ssh_key": key, "host_key": "ssh-ed25519 AAAAC3Nz"}
+
+    def read_logins():
+        files, run = saved.cluster.store.files, saved.cluster.run
+        names = [name for name in run(files.names()) if name.startswith("shop/Backup")]
+        return {file.name: json.loads(file.content).get("login") for file in run(files.read(names))}
+
+    write(saved, {"backup": {**BACKUP, **login, "ssh_key": "${BACKUP_KEY}"}})
+    saved.ok("secret", "set", f"BACKUP_KEY={login['ssh_key']}")
+    said = saved.ok("up")
+    description = saved.cluster.run(saved.cluster.store.state("shop")).release.description
+    assert (login in read_logins().values(), "horse" in said, "_key" in description) == (True, False, False)
+    forget_cluster(saved)
+    saved.ok("-p", "shop", "secret", "rm", "--yes", "BACKUP_KEY")
+    set_secrets(saved, "first", "BACKUP_PASSWORD")
+    assert "backup needs the variable BACKUP_KEY" in saved.refused("restore", "--yes")
+    saved.ok("secret", "set", f"BACKUP_KEY={login['ssh_key']}")
+    saved.ok("restore", "--yes")
+    assert read_logins()[name_backup_file("shop")] == login
 
 
 def test_what_a_new_cluster_has_generated_gives_way_and_what_was_given_stays(saved: Shop) -> None:

@@ -660,6 +660,16 @@ argument_specs:
         description: >-
           What restic needs to reach it, such as C(AWS_ACCESS_KEY_ID). It is encrypted in the cluster.
         type: dict
+      ssh_key:
+        description: >-
+          For an V(sftp:) target, the content of a private key without a passphrase. It is encrypted in the cluster. By
+          default each machine logs in with root's own setup of ssh.
+        type: str
+        no_log: true
+      host_key:
+        description: >-
+          With C(ssh_key), the public key of the server, such as V(ssh-ed25519 AAAA...), or several on a line each.
+        type: str
       times:
         description: >-
           A systemd calendar event, such as V(hourly) or V(03:30 Europe/Berlin); in UTC unless it names a zone.

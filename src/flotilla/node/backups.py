@@ -34,6 +34,7 @@ from . import changed_files, frozen, postgres, restic, volume_tasks
 from .dumps import Contents, copy_archive, escape_glob
 from .programs import output
 from .restic import Listing, Repository
+from .sftp import LoginError
 from .storage import Storage
 
 #: How often files are read at most, while they change.
@@ -48,6 +49,8 @@ def list_backups(repository: Repository, call: ListBackups) -> BackupList:
         listing = repository.read(create=call.prepare and not is_known)
         if call.prepare:
             repository.check_writable()
+    except LoginError:
+        raise
     except CtlError as error:
         if restic.is_wrong_password(error):
             raise CtlError(

@@ -28,6 +28,7 @@ from ..common.unit.records import REMOTE_TYPES
 from ..messages.errors import CtlError
 from ..messages.protection import Backup, without_credentials
 from .dumps import clear_beside
+from .sftp import Login
 
 CACHE = "/var/cache/flotilla/restic"
 #: Beginnings of tags: of a snapshot with files, before the operation's token; of one with a backup's record, before
@@ -225,12 +226,13 @@ class Repository:
     environment: Mapping[str, str] = field(repr=False)
     guard: Callable[[], None] = field(default=lambda: None)
     """Raises :class:`CtlError` when restic must not go on."""
+    login: Login = field(default_factory=Login)
 
     @classmethod
     def from_settings(cls, text: str) -> Repository:
         """Return the one that an application's file of settings describes."""
         settings = json.loads(text)
-        return cls(settings["location"], settings["environment"])
+        return cls(settings["location"], settings["environment"], login=Login(**settings.get("login", {})))
 
     @property
     def address(self) -> str:
@@ -250,7 +252,6 @@ class Repository:
         return self._run(*words, folders=folders, **streams).stdout
 
     def _run(self, *words: str, folders: Mapping[str, Path] | None = None, **streams: int) -> Output:
-        command = ["restic", *words] if folders is None else wrap_with_volumes(folders, ["restic", *words])
         environment = {"RESTIC_CACHE_DIR": CACHE, "RESTIC_REPOSITORY": self.location, **self.environment}
         check_stall = _stall_check(self.address)
 
@@ -259,7 +260,10 @@ class Repository:
             check_stall(pid)
 
         try:
-            return run(command, {**os.environ, **environment}, guard, **streams)
+            with self.login.provide(self.location) as options:
+                command = ["restic", *options, *words]
+                command = command if folders is None else wrap_with_volumes(folders, command)
+                return run(command, {**os.environ, **environment}, guard, **streams)
         except ProgramError as exc:
             if "repository is already locked" not in exc.stderr:
                 raise

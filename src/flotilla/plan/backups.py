@@ -11,9 +11,11 @@ import json
 from collections.abc import Iterator, Mapping
 
 from ..common.unit.name import expand
+from ..messages import sftp
 from ..messages.data_calls import POSTGRES, Dump
 from ..messages.protection import LIVE, SNAPSHOT, STOP
 from ..messages.releases import CREATE, REMOVE, UPDATE, Change
+from ..messages.secrets import find_placeholders
 from ..messages.volumes import covers, is_bind, is_folder
 from ..spec.deployment import Deployment
 from ..spec.protection import CALENDAR, NEVER, BackupSettings, VerifySettings
@@ -65,6 +67,16 @@ def _find_dump_errors(service: Service, backup: BackupSettings | None) -> Iterat
         yield "dump needs a container that runs all the time: give it to the service of the database"
 
 
+def _find_login_errors(backup: BackupSettings) -> Iterator[str]:
+    if not backup.target.startswith(sftp.SCHEME):
+        yield "backup.ssh_key and backup.host_key are for a target that begins with sftp: remove them"
+        return
+    if not (find_placeholders(backup.ssh_key) or "PRIVATE KEY-----" in backup.ssh_key):
+        yield "backup.ssh_key has no private key: give the content of its file, best as a secret, such as ${BACKUP_KEY}"
+    if not (find_placeholders(backup.host_key) or sftp.list_host_keys(backup.host_key)):
+        yield f"backup.host_key has no public key, by which machines know the server: give {sftp.HOST_KEY_HINT}"
+
+
 def _find_backup_errors(backup: BackupSettings, deployment: Deployment) -> Iterator[str]:
     if ":" not in backup.target and not backup.target.startswith("/"):
         yield f'backup.target is "{backup.target}": give an absolute path, or an address such as sftp:USER@HOST:/FOLDER'
@@ -73,6 +85,8 @@ def _find_backup_errors(backup: BackupSettings, deployment: Deployment) -> Itera
             "backup.target has options of rclone, which may be secret, and a target is stored and shown as it is: give"
             " them in backup.environment, as RCLONE_CONFIG_REMOTE_OPTION"
         )
+    if backup.ssh_key or backup.host_key:
+        yield from _find_login_errors(backup)
     if backup.keep_seconds is None:
         yield f'backup.keep is "{backup.keep}": give hours, days or weeks, such as 48h, 30d or 8w, or forever'
     for one in (mount for service in deployment.services for mount in data_mounts(service)):

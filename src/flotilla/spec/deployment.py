@@ -109,7 +109,12 @@ class Deployment:
             for one in self.proxies
         ]
         backup = self.backup and replace(
-            self.backup, target=without_credentials(self.backup.target), password="", environment={}
+            self.backup,
+            target=without_credentials(self.backup.target),
+            password="",
+            environment={},
+            ssh_key="",
+            host_key="",
         )
         record = codec.encode(replace(self, services=services, proxies=proxies, builds=(), trees={}, backup=backup))
         return json.dumps({key: value for key, value in record.items() if key != "uncopied"}, sort_keys=True)

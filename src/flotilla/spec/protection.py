@@ -51,6 +51,18 @@ class BackupSettings:
         default_factory=dict,
         secret=True,
     )
+    ssh_key: str = key(
+        "For an V(sftp:) target, the content of a private key without a passphrase. It is encrypted in the cluster. By"
+        " default each machine logs in with root's own setup of ssh.",
+        default="",
+        secret=True,
+        guard=True,
+    )
+    host_key: str = key(
+        "With C(ssh_key), the public key of the server, such as V(ssh-ed25519 AAAA...), or several on a line each.",
+        default="",
+        guard=True,
+    )
     # not "schedule": x-flotilla.backup also holds the keys of a job that is called backup
     times: str = key(
         "A systemd calendar event, such as V(hourly) or V(03:30 Europe/Berlin); in UTC unless it names a zone.",

@@ -324,7 +324,7 @@ RULES: Mapping[type, Mapping[str, Rule]] = {
     },
     Acme: {**_allow("email"), "directory_url": lambda url, _context: [f"acme.directory_url={url}"]},
     BackupSettings: {
-        **_allow("password times keep stop"),
+        **_allow("password ssh_key host_key times keep stop"),
         "target": lambda target, _context: [name_target(target)],
         "environment": _judge_restic,
     },

@@ -114,6 +114,8 @@ def build_backup_file(application: str, backup: BackupSettings) -> ClusterFile:
     """Return the file with an application's repository and its password."""
     variables = {**{key: str(value) for key, value in backup.environment.items()}, "RESTIC_PASSWORD": backup.password}
     content = {"location": backup.locate_repository(application), "environment": variables}
+    if backup.ssh_key:
+        content["login"] = {"ssh_key": backup.ssh_key, "host_key": backup.host_key}
     return ClusterFile(name_backup_file(application), json.dumps(content, sort_keys=True), "0400")
 
 
@@ -128,6 +130,7 @@ def read_backup_file(application: str, text: str) -> BackupSettings:
         target=location.removesuffix(f"/{application}"),
         password=variables.pop("RESTIC_PASSWORD"),
         environment=variables,
+        **{name: str(content["login"][name]) for name in ("ssh_key", "host_key") if "login" in content},
     )
     if json.loads(build_backup_file(application, settings).content) != content:
         raise ValueError(f"these are no backup settings of {application}")
