@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import datetime
 import typing as t
+from dataclasses import replace
 
 from ..plugin_utils._application import ApplicationAction, Values, describe_release
 
@@ -15,6 +16,7 @@ from ...src.flotilla.client.applications import Cluster
 from ...src.flotilla.deploy import operations
 from ...src.flotilla.deploy.apply import Options
 from ...src.flotilla.messages.errors import CtlError
+from ...src.flotilla.messages.losses import LossKind
 from ...src.flotilla.messages.secrets import SecretChange
 
 
@@ -34,6 +36,8 @@ class ActionModule(ApplicationAction):
     """The action that DOCUMENTATION of the module describes."""
 
     def operate(self, cluster: Cluster, asked: Values, options: Options) -> dict[str, t.Any]:
+        accepted = (*options.policy.accept_losses, LossKind.SECRET)  # absent has named each
+        options = replace(options, policy=replace(options.policy, accept_losses=accepted))
         after, outcome = operations.change_secrets(cluster, asked["application"], _read_change(asked), options)
         release = describe_release(outcome) if outcome else {"changed": False, "release": 0}
         return {**release, "changed": bool(after.changed) or release["changed"], "names": list(after.changed)}

@@ -24,12 +24,20 @@ from support.warm_python import warm_python
 from flotilla.cli.flotilla.context import Context
 from flotilla.client.applications import Cluster
 from flotilla.common import protocol
+from flotilla.deploy.application import Application as LocalApplication
+from flotilla.deploy.apply import Options, apply
+from flotilla.deploy.follow import Observer
 from flotilla.deploy.git_compose import deploy_compose
+from flotilla.deploy.sources import Sources
+from flotilla.etcd import if_mod, op_put
 from flotilla.fleetd.leader.notices import list_new_failures
 from flotilla.fleetd.releases import history, removal
+from flotilla.messages.access import DEPLOY, AccessList, Key
 from flotilla.messages.errors import CtlError
 from flotilla.messages.releases import DEPLOYED, ROLLED_BACK, Application, ReleaseStatus
+from flotilla.spec.request import Policy
 from flotilla.store.files import File
+from flotilla.store.model import encode_record
 
 DB = "db: {image: db, volumes: ['data:/data']}"
 WORKER = "worker: {image: 'worker:%d', profiles: [jobs], ports: ['8080:80']}"
@@ -121,6 +129,56 @@ def test_a_removed_application_owns_no_port_and_only_the_newest_are_kept(shop, m
         shop.ok("down", "-p", name)
     wait("the older one to go", 30, lambda: not any("first" in key for key in list_keys(shop)))
     assert "down" in shop.ok("history", "-p", "second")
+
+
+def test_the_applications_of_a_wildcard_push_out_only_each_others_histories(shop, monkeypatch) -> None:
+    monkeypatch.setattr(history, "REMOVED_KEPT", 1)
+    shop.write(1)
+    access = AccessList((Key("ci", DEPLOY, ("pr-*",), int(time.time()) + 3600),))
+    store = shop.cluster.store
+    shop.cluster.run(store.etcd.txn([], [op_put(store.keys.access, encode_record(access))]))
+    for name in ("site", "pr-1", "pr-2"):
+        shop.ok("up", "-p", name)
+        shop.ok("down", "-p", name)
+    wait("the older one to go", 30, lambda: not any("pr-1" in key for key in list_keys(shop)))
+    shop.ok("access", "rm", "ci")
+    shop.cluster.run(store.forget_expired(if_mod("any", 0)))
+    assert ["down" in shop.ok("history", "-p", name) for name in ("site", "pr-2")] == [True, True]
+
+
+@pytest.mark.parametrize("is_down", [False, True])
+def test_a_renamed_volume_is_refused_after_a_removal_by_empty_lists(shop: Shop, is_down: bool) -> None:
+    def deploy(*volumes: str) -> None:
+        services = [{"name": "db", "image": "db", "volumes": [f"{name}:/data"]} for name in volumes]
+        application = LocalApplication(Sources("shop", services=services))
+        with closing(Context(Namespace())) as context:
+            apply(application, context.cluster, Options(Policy(monitor=0)), Observer())
+
+    shop.cluster.volumes["b"] = {"data"}
+    deploy("data")
+    wait("the volume's record", 30, lambda: shop.cluster.run(shop.cluster.store.state("shop")).volumes[0].used)
+    deploy()
+    deploy()
+    assert not shop.cluster.running()
+    if is_down:
+        shop.ok("down", "-p", "shop")
+    with pytest.raises(CtlError, match="accept the loss data:data"):
+        deploy("rows")
+    deploy("data")
+
+
+def test_a_secret_is_removed_as_any_loss_is_accepted(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    shop.write(1)
+    shop.ok("secret", "set", "A=1", "B=2", "C=3", "D=4")
+    assert "accept the loss secret:B" in shop.refused("secret", "rm", "A", "B", "--accept-loss=secret:A")
+    assert send(shop, "PATCH", "/applications/shop/secrets", {"remove": ["A"]}, protocol.OURS)[0] == 422
+    shop.ok("secret", "rm", "A", "--accept-loss=secret:A")
+    shop.ok("secret", "rm", "B", "--yes")
+    terminal = io.StringIO("y\n")
+    monkeypatch.setattr(terminal, "isatty", lambda: True, raising=False)
+    monkeypatch.setattr(sys, "stdin", terminal)
+    assert "Accept the loss of secret:C, secret:D? [y/N] " in shop.ok("secret", "rm", "C", "D")
+    assert json.loads(shop.ok("secret", "ls", "--format=json")) == []
 
 
 def test_a_history_expires_and_failures_after_down_do_not_push_the_last_good_release_out() -> None:

@@ -107,7 +107,8 @@ def change_secrets(
     check_unlocked(state.application)
     change, observer = replace(change, author=local_author()), observer or Observer()
     try:
-        losses = cluster.change_secrets(application, replace(change, dry_run=True)).losses if state.last_release else ()
+        may_lose = state.last_release or change.remove
+        losses = cluster.change_secrets(application, replace(change, dry_run=True)).losses if may_lose else ()
         if unaccepted := [loss for loss in losses if not options.policy.accepts(loss)]:
             observer.accept(unaccepted)
         change = replace(change, dry_run=options.dry_run, accept_losses=tuple(loss.name for loss in losses))

@@ -70,6 +70,11 @@ class AccessList:
         """Return the limits of the patterns that match an application, by pattern."""
         return {pattern: one for pattern, one in self.limits.items() if fnmatchcase(application, pattern)}
 
+    def list_wildcards(self, application: str) -> tuple[str, ...]:
+        """Return the patterns by which keys with the role deploy have an application among any number of others."""
+        patterns = {pattern for key in self.keys if key.role == DEPLOY for pattern in key.applications}
+        return tuple(sorted(pattern for pattern in patterns - {application} if fnmatchcase(application, pattern)))
+
     def has_deployer(self, application: str) -> bool:
         """Return whether a key with the role deploy names an application."""
         return any(fnmatchcase(application, one) for key in self.keys if key.role == DEPLOY for one in key.applications)

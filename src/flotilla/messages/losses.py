@@ -23,6 +23,7 @@ class LossKind(StrEnum):
     GUARD = "guard"
     CERTIFICATE = "certificate"
     HISTORY = "history"
+    SECRET = "secret"
 
 
 @dataclass(frozen=True)

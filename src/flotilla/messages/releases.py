@@ -341,6 +341,8 @@ class Application:
     :ivar revision: that of its record in etcd, or 0
     :ivar since: by the name of each service, since when it has had that; another application may have had it before
     :ivar external: the volumes that its latest description calls external, also if that was rolled back
+    :ivar wildcards: the deployers' patterns that matched it at its latest release; after ``down`` its history competes
+        for room only with those that have the same
     """
 
     name: str
@@ -349,6 +351,7 @@ class Application:
     clone: Clone | None = None
     since: Mapping[str, int] = field(default_factory=dict, compare=False)
     external: tuple[str, ...] = ()
+    wildcards: tuple[str, ...] = ()
 
     @property
     def expires(self) -> int:
@@ -480,7 +483,7 @@ class ClusterState:
     :ivar hosts: the names of machines that are away, by id
     :ivar etcd_members: how many there are; 0 until the leader has counted them
     :ivar removed: the history that ``down`` has left, until the next release takes it up
-    :ivar last_release: the content of the release that ran before that ``down``, while no later one runs
+    :ivar last_release: the content of the last release with services, after a ``down`` or a deployment without any
     """
 
     application: Application
@@ -498,7 +501,7 @@ class ClusterState:
 
     @property
     def earlier(self) -> Release:
-        """The release that a new one is compared with: the current one, or the last before a ``down``."""
+        """The release that a new one is compared with: the current one, or :attr:`last_release`."""
         return self.last_release or self.release
 
     @property

@@ -176,14 +176,21 @@ def _list_all(request: ReleaseRequest, known: Known, plan: ReleasePlan) -> Itera
     yield from _suggest_lacking(list_lost_certificates(earlier.network.routes, release.network.routes), lacking)
 
 
-def list_losses_of_secrets(template: Deployment | None, replaced: Collection[str]) -> tuple[Loss, ...]:
-    """Return what an application that ``down`` has removed loses with the values of these secrets.
+def list_losses_of_secrets(
+    template: Deployment | None, replaced: Collection[str], removed: Collection[str]
+) -> tuple[Loss, ...]:
+    """Return what a change of secrets takes away.
 
-    :param template: that of the backups in its last release
+    :param template: that of the backups in the last release of an application that ``down`` has removed
+    :param replaced: those of its secrets that would lose the value that it had
     """
     names = find_placeholders(template.backup.password) & {*replaced} if template and template.backup else ()
     text = f"{', '.join(sorted(names))} would no longer open the backups that are left, and no backup holds its value"
-    return (Loss(LossKind.PROTECTION, "backup.password", text, "leave it as it is"),) if names else ()
+    losses = [Loss(LossKind.PROTECTION, "backup.password", text, "leave it as it is")] if names else []
+    for name in (name for name in removed if name not in names):
+        text = f"{name} would be gone for good, and volumes and backups that were made with it may be of no use then"
+        losses.append(Loss(LossKind.SECRET, name, text, "keep it"))
+    return tuple(losses)
 
 
 def list_losses(request: ReleaseRequest, known: Known, plan: ReleasePlan) -> tuple[Loss, ...]:

@@ -277,8 +277,10 @@ def _add_secret(parent: argparse.ArgumentParser) -> None:
     _add_format(verb("ls", "list the secrets and who uses them, without their values", "ls"))
     remove = verb("rm", "remove secrets that nothing uses, after asking", "rm OLD_TOKEN")
     remove.add_argument("names", nargs="+", metavar="NAME")
-    remove.add_argument("-y", "--yes", action="store_true", help="do not ask")
     _add_losses(remove)
+    remove.add_argument(
+        "-y", "--yes", dest="accept_losses", action="append_const", const="secret", help="accept the loss of them all"
+    )
     verb("export", "ask for a passphrase, and print all values as a file of Ansible Vault", "export >secrets.yml")
 
 

@@ -20,7 +20,7 @@ from ...deploy import operations
 from ...messages.errors import CtlError, UsageError
 from ...messages.secrets import SECRET_NAME, VALUE_MAX, SecretChange, is_utf8
 from ...plan.secrets import explain_generated_backup_password
-from .context import Context, confirm
+from .context import Context
 from .progress import Messages, Progress
 from .releases import describe_outcome, read_options
 from .show import format_minute, print_records
@@ -135,9 +135,6 @@ def rm_command(context: Context) -> int:
     would = context.cluster.change_secrets(context.name, replace(change, dry_run=True))
     if missing := [name for name in change.remove if name not in would.changed]:
         raise CtlError(f"{context.name} has no secret {', '.join(missing)}: see 'flotilla secret ls'")
-    if not would.losses or len(change.remove) > 1:  # else the question about the loss says more
-        err("Volumes and backups that were made with a secret may be of no use without it.")
-        confirm(context, f"Remove {', '.join(change.remove)} for good?")
     operations.change_secrets(context.cluster, context.name, change, read_options(context), Messages())
     out(f"Removed {', '.join(change.remove)} of {context.name}.")
     return 0

@@ -118,7 +118,7 @@ class SecretHandlers:
                 changed = sorted(
                     one for one in {*known.secrets, *after.secrets} if known.values.get(one) != after.values.get(one)
                 )
-                losses = await self._list_losses(state, known, changed)
+                losses = await self._list_losses(state, known, after)
                 refused = [loss.explain_refusal() for loss in losses if not loss.is_among(change.accept_losses)]
                 if refused and not change.dry_run:
                     raise PlanError(*refused)
@@ -129,12 +129,14 @@ class SecretHandlers:
             described = await self._store.describe(name, after, state.release)
             return record_answer(SecretList(described, tuple(changed), losses))
 
-    async def _list_losses(self, state: ClusterState, known: Secrets, changed: list[str]) -> tuple[Loss, ...]:
-        """Return the losses of a change after ``down``. Before it, the repository itself is asked."""
+    async def _list_losses(self, state: ClusterState, known: Secrets, after: Secrets) -> tuple[Loss, ...]:
+        """Return the losses of a change. The backups' password is one only after ``down``: before, it is tried."""
         last = state.last_release or Release()
         in_use = last.secrets.get(secret_uses.BACKUP, {})
-        replaced = [name for name, one in known.secrets.items() if name in changed and one.version == in_use.get(name)]
-        return list_losses_of_secrets((await self._store.read_templates(last)).get(secret_uses.BACKUP), replaced)
+        changed = {name: one for name, one in known.secrets.items() if one.value != after.values.get(name)}
+        replaced = [name for name, one in changed.items() if one.version == in_use.get(name)]
+        template = (await self._store.read_templates(last)).get(secret_uses.BACKUP)
+        return list_losses_of_secrets(template, replaced, sorted(known.secrets.keys() - after.secrets.keys()))
 
     async def _decide(self, state: ClusterState, known: Secrets, change: SecretChange) -> Secrets:
         """Return the secrets after a change. Raises PlanError."""

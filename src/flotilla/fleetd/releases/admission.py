@@ -172,7 +172,10 @@ class Admission:
             changes=plan.changes,
             ends_early=request.policy.ends_early,
         )
-        return await self._store.add_release(view, plan.release, status, plan.volumes, plan.clone, clearance.guards)
+        wildcards = rights.access.list_wildcards(application.name)
+        return await self._store.add_release(
+            view, plan.release, status, plan.volumes, plan.clone, clearance.guards, wildcards
+        )
 
     async def _read_secrets(
         self, name: str, deploy: Deploy, used: Mapping[str, Iterable[str]], dry_run: bool = True

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
 
@@ -72,13 +73,16 @@ def with_removal(application: Application, status: ReleaseStatus, now: int) -> A
 
 
 def list_expired(removed: Iterable[Application], now: float) -> list[Application]:
-    """Return those histories of removed applications that are no longer kept."""
-    newest = sorted(removed, key=lambda history: history.revision, reverse=True)
-    return [
-        history
-        for index, history in enumerate(newest)
-        if index >= REMOVED_KEPT or history.releases[-1].ended + REMOVED_SECONDS < now
-    ]
+    """Return those histories of removed applications that are no longer kept.
+
+    Those of each wildcard are counted apart, as its deployer can make and remove any number of applications.
+    """
+    expired, counts = [], Counter[tuple[str, ...]]()
+    for history in sorted(removed, key=lambda history: history.revision, reverse=True):
+        counts[history.wildcards] += 1
+        if counts[history.wildcards] > REMOVED_KEPT or history.releases[-1].ended + REMOVED_SECONDS < now:
+            expired.append(history)
+    return expired
 
 
 def with_inherited_watch(release: Release, application: Application, current: Release) -> Release:

@@ -115,15 +115,20 @@ class ReleaseStore:
             hosts={key: records.host_name(key) for key in records.places.get("", {}) if records.is_gone(key)},
             etcd_members=len(records.etcd_members),
         )
-        return ClusterView(state if state.application.current else await self._add_past(state), records, revision)
+        is_running = state.own_units and state.application.current
+        return ClusterView(state if is_running else await self._add_past(state), records, revision)
 
     async def _add_past(self, state: ClusterState) -> ClusterState:
-        """Return the state of an application of which nothing runs, with what ``down`` has left of it."""
+        """Return the state of an application of which nothing runs, with what its removal has left of it."""
         name, removed = state.application.name, None
         if not state.application.releases and (kv := await self.etcd.get(self.keys.removed(name))):
             removed = replace(decode_record(Application, kv.key, kv.value), revision=kv.mod)
-        last = (removed or state.application).last_run
-        return replace(state, removed=removed, last_release=await self.release(name, last.number) if last else None)
+        for status in reversed((removed or state.application).releases):
+            release = await self.release(name, status.number)  # there is none after its rollback
+            if release and (release.network.routes or any(unit.state != "absent" for unit in release.units)):
+                is_current = status == state.application.current  # which has only routes, or no units yet
+                return replace(state, removed=removed, last_release=None if is_current else release)
+        return replace(state, removed=removed)
 
     async def forget_expired(self, guard: e.Json) -> None:
         """Remove the histories of removed applications that are no longer kept, with their releases and files."""
@@ -194,6 +199,7 @@ class ReleaseStore:
         volumes: Sequence[Volume],
         clone: Clone | None = None,
         conditions: Sequence[e.Json] = (),
+        wildcards: tuple[str, ...] = (),
     ) -> Application | None:
         """Store a release for the leader to roll out, with the records of its volumes, and return the new history.
 
@@ -213,7 +219,7 @@ class ReleaseStore:
         since = {one.service: had.get(one.service, new.releases[-1].created) for one in release.units}
         described = Deployment.from_json(release.description)
         external = tuple(sorted(described.external)) if described else new.external
-        new = replace(new, clone=clone or new.clone, since=since, external=external)
+        new = replace(new, clone=clone or new.clone, since=since, external=external, wildcards=wildcards)
         writes = self._release_writes(removed or application, new, release)
         # A rollback removes its release, which no guard sees; it has written the network before.
         guards = [e.if_unchanged_since(self.keys.all(kind), view.revision) for kind in ("release", "network")]
