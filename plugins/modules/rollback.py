@@ -32,9 +32,7 @@ options:
     type: bool
     default: false
   accept_losses:
-    description:
-      - The losses with which the task goes on, by the names that its refusal gives, such as V(protection:backup), or by
-        their kinds, such as V(service).
+    description: As O(flotilla.cluster.deploy#module:accept_losses).
     type: list
     elements: str
     default: []

@@ -58,12 +58,10 @@ verdict:
   type: dict
   sample: {finding: proved, evidence: The replicas have stayed up for 30 s, time: "2027-01-08T15:04:05+00:00"}
 mounts:
-  description: Each mount that is new or changed, with C(service), C(action) (V(mount)) and C(detail), which says
-    whether its files are kept, shared and backed up.
+  description: As RV(flotilla.cluster.deploy#module:mounts).
   returned: success
   type: list
   elements: dict
-  sample: [{service: shop-web, action: mount, detail: "shop_uploads:/uploads  kept, shared by its replicas, backed up"}]
 release:
   description: Number of the release that runs, or in check mode of the one that runs now.
   returned: success

@@ -441,7 +441,6 @@ def remember(function):
 def _no_repetition(monkeypatch):
     """Have nothing parsed or planned twice, which halves the time."""
     monkeypatch.setattr(documents, "parse_documents", functools.lru_cache(16)(documents.parse_documents))
-    monkeypatch.setattr(Deployment, "from_json", staticmethod(functools.lru_cache(16)(Deployment.from_json)))
     monkeypatch.setattr(store, "decode_record", functools.lru_cache(16)(store.decode_record))
     monkeypatch.setattr(planner, "plan_request", remember(planner.plan_request))
 

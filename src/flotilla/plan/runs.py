@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from ..common.unit.claim import Claims
 from ..spec.replica import BY_PORTS, START_FIRST, STOP_FIRST
 from ..spec.service import Retries, Service
 from .claims import compute_claims
@@ -39,12 +40,13 @@ class Runs:
 
 def decide(service: Service) -> Runs:
     """Return the record of a service that the planner has completed."""
-    order, is_fenced = _choose_order(service), _needs_fence(service)
+    held = compute_claims(service)
+    order, is_fenced = _choose_order(service, held), _needs_fence(service)
     restart = "no" if service.schedule else service.restart or ("no" if service.ends else "always")
     return Runs(
         update_order=order,
-        pause=_explain_pause(service, order),
-        starts_first_when_moved=not is_fenced and _may_overlap_when_moved(service),
+        pause=_explain_pause(service, held, order),
+        starts_first_when_moved=not is_fenced and _may_overlap_when_moved(service, held),
         is_fenced=is_fenced,
         restart=restart,
         retries=None if restart == "no" else service.retries,
@@ -69,9 +71,8 @@ def _needs_fence(service: Service) -> bool:
     return bool(is_asked or is_movable_job or _is_only_writer_on_server(service))
 
 
-def _find_obstacle(service: Service) -> str:
+def _find_obstacle(service: Service, held: Claims) -> str:
     """Return why two containers of a replica can never run side by side, or ""."""
-    held = compute_claims(service)
     obstacles = {
         "it has a port of its machine": held.ports or held.host_network,
         "it shares a namespace with another service": "network" in service.namespaces or service.joined_by,
@@ -88,19 +89,18 @@ def _may_be_singleton(service: Service) -> bool:
     return not has_ports and (service.replicas or 1) == 1
 
 
-def _choose_order(service: Service) -> str:
+def _choose_order(service: Service, held: Claims) -> str:
     """Return the order in which a replica is updated on its machine: START_FIRST, STOP_FIRST or BY_PORTS."""
     if service.update_order:
         return service.update_order
-    if _find_obstacle(service) or compute_claims(service).volumes:
+    if _find_obstacle(service, held) or held.volumes:
         return STOP_FIRST
     return BY_PORTS if _may_be_singleton(service) else START_FIRST
 
 
-def _may_overlap_when_moved(service: Service) -> bool:
+def _may_overlap_when_moved(service: Service, held: Claims) -> bool:
     if service.ends or service.constraints.single or service.namespaces or service.joined_by or service.data:
         return False
-    held = compute_claims(service)
     if held.has_data or held.host_network:
         return False
     return service.update_order == START_FIRST if service.update_order else not _may_be_singleton(service)
@@ -110,27 +110,28 @@ def _name_key(service: Service) -> str:
     return "deploy.update_config.order" if service.compose_config else "update_order"
 
 
-def _explain_pause(service: Service, order: str) -> str:
+def _explain_pause(service: Service, held: Claims, order: str) -> str:
     if order != STOP_FIRST:
         return "stops first if it listens on no port" if order == BY_PORTS else ""
     if service.update_order:
         return "stops first"
-    if obstacle := _find_obstacle(service):
+    if obstacle := _find_obstacle(service, held):
         return f"stops first, as {obstacle}"
-    return f"stops first, as it writes to {', '.join(compute_claims(service).volumes)}"
+    return f"stops first, as it writes to {', '.join(held.volumes)}"
 
 
 def find_errors(services: Iterable[Service]) -> Iterator[str]:
     """Yield why services that the planner has completed cannot be updated in the order that they ask for."""
     for service in services:
-        written = compute_claims(service).volumes
+        held = compute_claims(service)
+        written = held.volumes
         for name in (one for one in service.concurrent_volumes if one not in written):
             hint = f"give one of {', '.join(written)}" if written else "remove the key"
             yield f"service {service.name}: concurrent_volumes holds {name}, which it does not write to: {hint}"
         if service.update_order != START_FIRST:
             continue
         asked = f"service {service.name}: {_name_key(service)} is {START_FIRST}"
-        if obstacle := _find_obstacle(service):
+        if obstacle := _find_obstacle(service, held):
             yield f"{asked}, but {obstacle}: write {STOP_FIRST}"
         elif unsafe := [name for name in written if name not in service.concurrent_volumes]:
             key = "concurrent_volumes under x-flotilla" if service.compose_config else "concurrent_volumes"

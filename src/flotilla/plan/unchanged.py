@@ -19,12 +19,11 @@ from ..common.unit.option import UnitOption
 from ..messages.releases import ClusterState, Release, StoredUnit
 from ..spec.deployment import Deployment
 from ..spec.service import Service
-
-_LIMITS = ("OnPartition", "Retries", "RetryWindowSec", "OnCalendar")
+from .render.unit_file import LIMITS
 
 
 def _drop_limits(options: Iterable[UnitOption]) -> list[UnitOption]:
-    return [option for option in options if option.name not in _LIMITS]
+    return [option for option in options if option.name not in LIMITS]
 
 
 def _is_same(old: Service | None, new: Service) -> bool:

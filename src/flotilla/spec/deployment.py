@@ -9,6 +9,7 @@ import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 from typing import TypeVar
 
 from ..common import codec, protocol
@@ -119,14 +120,15 @@ class Deployment:
         record = codec.encode(replace(self, services=services, proxies=proxies, builds=(), trees={}, backup=backup))
         return json.dumps({key: value for key, value in record.items() if key != "uncopied"}, sort_keys=True)
 
-    @classmethod
-    def from_json(cls, text: str) -> Deployment | None:
+    @staticmethod
+    @lru_cache(maxsize=4)  # each step of a plan asks for the stored description and the new one
+    def from_json(text: str) -> Deployment | None:
         """Return what :meth:`to_json` wrote; None for the empty description of a removal, or of no release.
 
         Raises VersionError for one with keys of a later version.
         """
         try:
-            return codec.decode(cls, json.loads(text)) if text else None
+            return codec.decode(Deployment, json.loads(text)) if text else None
         except codec.UnknownKeyError as error:
             raise VersionError(protocol.explain_stored_key(error.key)) from None
 

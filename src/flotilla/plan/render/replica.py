@@ -19,7 +19,7 @@ from ...spec.service import TIME_LIMIT, Service
 from ..runs import Runs, decide
 from .files import ClusterFile
 from .stop_order import render_order
-from .unit_file import NO_START_LIMIT, Sections, own_section
+from .unit_file import NO_START_LIMIT, ON_PARTITION, RETRIES, RETRY_WINDOW, Sections, own_section
 
 PROGRAM = f"{USR.library}/replica"
 START_SECONDS = 300
@@ -89,12 +89,12 @@ def _metadata(service: Service) -> list[tuple[str, str]]:
 def _moves(runs: Runs) -> list[tuple[str, str]]:
     """Return the options that say whether a unit may run on two machines at once."""
     if runs.is_fenced:
-        return [("OnPartition", "stop")]
+        return [(ON_PARTITION, "stop")]
     return [("StartFirst", "true")] if runs.starts_first_when_moved else []
 
 
 def _retries(runs: Runs) -> list[tuple[str, str]]:
-    limits = {"Retries": runs.retries.most, "RetryWindowSec": runs.retries.window} if runs.retries else {}
+    limits = {RETRIES: runs.retries.most, RETRY_WINDOW: runs.retries.window} if runs.retries else {}
     return [(name, str(number)) for name, number in limits.items() if number]
 
 

@@ -15,6 +15,8 @@ Sections = dict[str, list[tuple[str, str]]]
 NODE = USR.node
 #: systemd gives up on a unit that has ended five times in ten seconds, as it does while a database is away.
 NO_START_LIMIT = ("StartLimitIntervalSec", "0")
+#: The options that limit where, how often and when a unit runs, and say nothing of what it runs.
+LIMITS = ON_PARTITION, RETRIES, RETRY_WINDOW, ON_CALENDAR = "OnPartition", "Retries", "RetryWindowSec", "OnCalendar"
 
 
 def list_options(sections: Sections) -> tuple[UnitOption, ...]:

@@ -20,14 +20,14 @@ from ..claims import compute_claims
 from ..data import share_metadata, with_data
 from . import files, floating, proxy
 from .replica import beside, render
-from .unit_file import Sections, list_options, own_section
+from .unit_file import ON_CALENDAR, Sections, list_options, own_section
 
 
 def _sidekicks(service: Service) -> dict[str, Sections]:
     """Return the units that run beside each replica, by names with ``%i`` for its number."""
     if not service.schedule:
         return {}
-    timer = [("OnCalendar", schedules.write_event(service)), ("AccuracySec", "1s")]
+    timer = [(ON_CALENDAR, schedules.write_event(service)), ("AccuracySec", "1s")]
     return {f"{service.name}.timer": {"Unit": [("Description", f"Times of {service.name}")], "Timer": timer}}
 
 
