@@ -75,6 +75,20 @@ def test_members_reboot_one_after_the_other(lab: Lab) -> None:
     assert in_turn(spans)
 
 
+def a_host_that_has_not_switched_updates_off_gets_them(lab: Lab) -> None:
+    """The timer is not started, and apt is told to do nothing by itself: this host upgrades no package."""
+    has = "dpkg-query --show --showformat='${db:Status-Status}' unattended-upgrades 2>/dev/null || :"
+    inventory, limit = lab.of_members(MACHINE, group="machines"), ["--limit", SECOND]
+    assert lab.on(SECOND, has).strip() != "installed"
+    lab.on(SECOND, """echo 'APT::Periodic::Enable "0";' >/etc/apt/apt.conf.d/99test""")
+    lab.on(SECOND, "systemctl unmask apt-daily-upgrade.timer")
+    lab.play("site.yml", inventory=inventory, more=[*limit, "--check"])
+    lab.play("site.yml", inventory=inventory, more=limit)
+    assert lab.on(SECOND, has).strip() == "installed"
+    assert '"1"' in lab.on(SECOND, "apt-config dump APT::Periodic::Unattended-Upgrade")
+    assert unchanged(lab.play("site.yml", inventory=inventory, more=limit))
+
+
 def a_member_that_becomes_a_machine_takes_its_turns_as_one(lab: Lab) -> None:
     lab.play("site.yml", inventory=lab.of_members(MACHINE, SECOND, group="machines"))
     assert lab.on(SECOND, f"{HAS}; systemctl is-active flotilla-member || :").split() == ["inactive"]
@@ -89,5 +103,6 @@ def a_reset_leaves_nothing_of_it(lab: Lab) -> None:
 
 @pytest.mark.destructive
 def test_members_become_machines_or_leave(lab: Lab) -> None:
+    a_host_that_has_not_switched_updates_off_gets_them(lab)
     a_member_that_becomes_a_machine_takes_its_turns_as_one(lab)
     a_reset_leaves_nothing_of_it(lab)

@@ -19,6 +19,7 @@ from faults.oracle import Call, Violation, Wanted, require
 from support.wait import wait
 
 from flotilla.etcd import Compacted, Etcd, EtcdError, op_delete, op_put, prefix_end
+from flotilla.fleetd.maintenance.reboot import LOCK
 
 
 @dataclass
@@ -264,6 +265,7 @@ def test_f12_without_space_nothing_stops_and_after_the_cure_all_is_well(cluster:
         cluster.submit(units)
         cluster.until_active(units)
         before = cluster.invocations()
+        cluster.etcd(lambda client: client.txn([], [op_put(LOCK, "a reboot, during which fleetd makes no room")]))
         cluster.etcd(_fill)
         full = clock()
         cluster.note("etcd has no space")
@@ -284,7 +286,7 @@ def test_f12_without_space_nothing_stops_and_after_the_cure_all_is_well(cluster:
         shown = cluster[0].api("GET", "/fleet/v1/machines")
         if shown.status != 200 or len(shown.body.get("machines", [])) != 3:
             during.append(Violation("L1", f"the API shows {shown.body} as machines"))
-        _cure(cluster)
+        _await_cure(cluster)
         cluster.note("etcd has space again")
         cluster.whole()
         cluster.submit({"t-new.service": witness()})
@@ -305,26 +307,14 @@ def test_f12_without_space_nothing_stops_and_after_the_cure_all_is_well(cluster:
             cluster.check_history(),
         )
     finally:
-        _cure(cluster)
+        _await_cure(cluster)
         _forget_quota(cluster)
 
 
-def _cure(cluster: FaultCluster) -> None:
-    """What the API tells to do: compact, defragment, disarm."""
-
-    async def clear(client: Etcd) -> int:
-        return (await client.range("/fill/")).revision
-
-    revision = cluster.etcd(clear)
-    cluster[0].etcdctl(f"compact {revision} >/dev/null", check=False)
-    for host in cluster.hosts:
-        host.etcdctl("defrag", timeout=60, local=True)
-    cluster[0].etcdctl("alarm disarm")
-
-    async def remove(client: Etcd) -> None:
-        await client.txn([], [op_delete("/fill/", prefix_end("/fill/"))])
-
-    cluster.etcd(remove)
+def _await_cure(cluster: FaultCluster) -> None:
+    """Free the lock, and wait until fleetd has made room."""
+    cluster.etcd(lambda client: client.txn([], [op_delete(LOCK), op_delete("/fill/", prefix_end("/fill/"))]))
+    wait("the end of the alarm", 300, lambda: "NOSPACE" not in cluster[0].etcdctl("alarm list"))
 
 
 def _body(text: str) -> dict[str, object]:

@@ -9,6 +9,7 @@ import os
 import subprocess
 import time
 from dataclasses import replace
+from email.utils import formatdate
 from pathlib import Path
 
 import pytest
@@ -93,6 +94,29 @@ class OneEtcd:
         if self._status is None:
             raise Unreachable("nobody answers")
         return self._status
+
+    async def get_page(self, endpoint: str, _path: str) -> tuple[str, str]:
+        """A member's address is the seconds by which its clock is ahead."""
+        if endpoint.startswith("http"):
+            raise Unreachable("nobody answers")
+        return "", formatdate(time.time() + int(endpoint), usegmt=True)
+
+
+@pytest.mark.parametrize(
+    ("members", "side"),
+    [
+        (("0", "5", "-5"), ""),
+        (("0", "60", "0"), ""),
+        (("60", "http://silent", "http://silent"), ""),
+        (("0", "60", "60"), "behind"),
+        (("-7", "-7", "http://silent"), "ahead of"),
+    ],
+)
+async def test_a_clock_that_differs_from_most_members_is_told(members: tuple[str, ...], side: str) -> None:
+    check = health.HealthCheck(Config(etcd_servers=members), OneEtcd(None), lambda: False, lambda _found: None)  # type: ignore[arg-type]
+    await check.look()
+    told = [text.partition(" that of")[0] for text in check.warnings if "clock" in text]
+    assert told == ([f"the clock is over 5 s {side}"] if side else [])
 
 
 @pytest.mark.parametrize(

@@ -140,7 +140,7 @@ def test_certificates_are_for_their_host_and_name_no_user(
 ) -> None:
     """etcd takes a client's common name for a user's."""
     users = ask(members[0].address, CLIENT_PORT, "/v3/auth/user/list", client_files, {}, root)["users"]
-    assert len(users) == 3 + len(members)
+    assert len(users) == 4 + len(members)
     for member in members:
         for name in ("etcd-server", "etcd-peer", "etcd-client"):
             pem = member.host.check_output(f"cat {PKI}/{name}.crt").encode()

@@ -99,6 +99,8 @@ class Config:
     """A file with the URL that the leader requests every minute; "": none."""
     etcd_member: bool = False
     """Whether this host is one, and so runs ``notify_command`` when there is no quorum."""
+    etcd_upkeep: str = ""
+    """A file with the URL of this host's member and a login that may defragment it; "": fleetd leaves etcd alone."""
 
     @property
     def machine_ttl(self) -> int:

@@ -135,6 +135,8 @@ apt install PACKAGES
 printf 'LABEL=flotilla / ext4 errors=remount-ro 0 1\n' > /etc/fstab
 # Without a search for documents, which takes longer on a slow machine than systemd waits for it.
 echo 'policy: enabled' > /etc/cloud/ds-identify.cfg
+# Unlike a local host it is there to stay, and needs its updates.
+systemctl unmask apt-daily.timer apt-daily-upgrade.timer
 # It goes through the network as a whole.
 """
     + _SLIM

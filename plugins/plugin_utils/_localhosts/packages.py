@@ -71,7 +71,7 @@ CLOUD = ("cloud-init",)
 #: What Vagrant's boxes have beside that. sudo asks for the machine's own name each time.
 VAGRANT = ("libnss-myhostname", "sudo")
 
-#: What a machine needs that boots by itself: a kernel, what finds its disk, and what makes its partition larger.
+#: What a machine needs that boots by itself: a kernel, what finds and enlarges its disk, the time, and updates.
 NETBOOT = (
     "busybox-static",
     "cloud-guest-utils",
@@ -80,7 +80,9 @@ NETBOOT = (
     "initramfs-tools",
     "kmod",
     "linux-image-cloud-amd64",
+    "systemd-timesyncd",
     "udev",
+    "unattended-upgrades",
 )
 
 #: What boots it: run on the machine that makes the image, whose disk is a file there.

@@ -17,7 +17,7 @@ from ansible.utils.vars import merge_hash
 from ...module_utils._cloud import document, lint, schema
 from ...module_utils._cloud.walk import ERROR, Finding, format_findings
 from ...module_utils._host.model import TreeSpec
-from . import bundle_boot
+from . import bundle_boot, os_updates
 from .addresses import respell_macs
 from .hosts import Cluster, Controller, Host, Values, address
 from .settings import CloudConfig
@@ -208,10 +208,12 @@ def _installation(disable_haproxy: bool) -> dict[str, t.Any]:
     name = "flotilla-packages.service"
     lines = [
         "[Unit]",
-        "Description=Clean up after the first boot's installation of packages",
+        "Description=Finish the first boot's installation of packages",
         f"ConditionPathExists={_APT_OPTIONS}",
         "[Service]",
         "Type=oneshot",
+        # without a time service the machine still joins, and the next play installs one
+        f'ExecStart=-sh -c "{os_updates.INSTALL_TIME_DAEMON}"',
         f"ExecStart=rm {_APT_OPTIONS}",
         *["ExecStart=systemctl disable --now haproxy.service"] * disable_haproxy,
     ]

@@ -24,6 +24,7 @@ from .removal import removed
 from .settings import Fleet
 
 NOTIFY_COMMAND, HEARTBEAT_URL = "/etc/fleet/notify", "/etc/fleet/heartbeat"
+UPKEEP = "/etc/fleet/etcd-upkeep"
 LIBRARIES = ["python3-aiohttp", "python3-cryptography", "python3-dbus-fast"]
 #: The programs that applications need: for proxies, certificates, backups and moves of volumes.
 SERVICE_PACKAGES = ["btrfs-progs", "haproxy", "iproute2", "lego", "nftables", "restic", "rsync", "zstd"]
@@ -235,6 +236,20 @@ def servers_of(host: Host, cluster: Cluster) -> list[str]:
     return [f"https://{in_url(one)}:{host.values['etcd_client_port']}" for one in members]
 
 
+def upkeep_files(
+    path: str, host: Host, cluster: Cluster, controller: Controller, with_users: bool
+) -> list[dict[str, t.Any]]:
+    """Return the file for fleetd's setting ``etcd_upkeep``; [] for a host without a member of an etcd of ours."""
+    members = cluster.group(host.values["etcd_group"])
+    if host.name not in members or host.values["fleet_etcd_servers"] is not None:
+        return []
+    access = {"url": servers_of(host, cluster)[members.index(host.name)], "username": "", "password": ""}
+    if with_users:
+        given = (controller.password(secrets.directory(host.values), name) for name in (secrets.ROOT, secrets.API))
+        access |= {"username": secrets.UPKEEP, "password": secrets.derive_upkeep_password(*given)}
+    return [{"path": path, "content": f"{json.dumps(access)}\n", "mode": "0600", "sensitive": True, "restart": False}]
+
+
 def users(cluster: Cluster, controller: Controller, make: bool = True) -> Users:
     """Decide about the users of etcd, for all machines of the play. Passwords are made when they are first needed.
 
@@ -263,6 +278,8 @@ def users(cluster: Cluster, controller: Controller, make: bool = True) -> Users:
     if wanted:
         compat = any(cluster.hosts[name].values.get("fleet_coreos_compat") for name in cluster.playing)
         shared = {name: controller.password(directory, name) for name in (secrets.ROOT, secrets.ENGINE, secrets.API)}
+        if one.values["fleet_etcd_servers"] is None:
+            shared[secrets.UPKEEP] = secrets.derive_upkeep_password(password, shared[secrets.API])
         own = {
             user: secrets.machine_password(host, controller, user, password)
             for host, user in zip(hosts, map(machine_role, machines), strict=True)
@@ -276,7 +293,7 @@ def users(cluster: Cluster, controller: Controller, make: bool = True) -> Users:
                     "name": name,
                     "password": value,
                     "update_password": "always" if name in own or (verified and name != secrets.ROOT) else "on_create",
-                    "roles": [name],
+                    "roles": [secrets.ROOT if name == secrets.UPKEEP else name],
                 }
                 for name, value in (shared | own).items()
             ],
@@ -459,6 +476,8 @@ def plan_fleet(host: Host, cluster: Cluster, controller: Controller, etcd_users:
     directory = secrets.directory(host.values)
     is_member = host.name in cluster.group(host.values["etcd_group"])
     configuration = _configuration(host, settings, servers, public_ip, with_users, is_member)
+    if upkeep := upkeep_files(UPKEEP, host, cluster, controller, with_users):
+        configuration = {"etcd_upkeep": UPKEEP, **configuration}
 
     def password(part: str, user: str) -> str:
         if part == "machine" and etcd_users:
@@ -496,6 +515,7 @@ def plan_fleet(host: Host, cluster: Cluster, controller: Controller, etcd_users:
         "directories": [{"path": "/etc/motd.d"}, {"path": host.layout.completions}],
         "files": [
             *_files(render, controller.password(directory, FILES), other_keys, with_users, settings),
+            *upkeep,
             *_commands(render, host.layout),
         ],
         "reads": programs.reads(host.layout),
@@ -504,6 +524,7 @@ def plan_fleet(host: Host, cluster: Cluster, controller: Controller, etcd_users:
         "trees": [{"root": root(host), "packed": controller.program("fleet")}],
         "absent": [
             *([] if with_users else [ETCD_CREDENTIALS]),
+            *([] if upkeep else [UPKEEP]),
             *([] if settings.notify_command else [NOTIFY_COMMAND]),
             *([] if settings.heartbeat_url else [HEARTBEAT_URL]),
         ],
@@ -516,7 +537,7 @@ def plan_fleet(host: Host, cluster: Cluster, controller: Controller, etcd_users:
     }
     return FleetPlan(
         problems=problems_of(settings, servers, configuration, host, public_ip),
-        packages=[*libraries, *of_coreos, *of_services],
+        packages=[*libraries, *of_coreos, *of_services, *os_updates.packages(host)],
         installs_haproxy=bool(host.missing({"haproxy"}.intersection(of_services))),
         public_ip=public_ip,
         venv=venv,

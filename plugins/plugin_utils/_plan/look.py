@@ -93,6 +93,9 @@ def places(values: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
             "ufw": "/etc/ufw/ufw.conf",
             # systemd keeps this link for each unit that runs
             "firewalld": "/run/systemd/units/invocation:firewalld.service",
+            "timesyncd_runs": "/run/systemd/units/invocation:systemd-timesyncd.service",
+            "timesyncd_unit": "/etc/systemd/system/systemd-timesyncd.service",
+            "upgrade_timer": "/etc/systemd/system/apt-daily-upgrade.timer",
             "member_unit": UNIT,
             "service_packages": "/etc/fleet/service.packages",
         },

@@ -23,7 +23,7 @@ from .settings import Fleet
 NAME = "flotilla-member.service"
 UNIT = f"/etc/systemd/system/{NAME}"
 ROOT, PROGRAM = f"{USR.library}/member", f"{USR.library}/member-fleetd"
-NOTIFY_COMMAND = "/etc/flotilla/member-notify"
+NOTIFY_COMMAND, UPKEEP = "/etc/flotilla/member-notify", "/etc/flotilla/member-upkeep"
 #: Templates of role fleet by their paths, with further options. The unit is the last to go: it tells what is left.
 FILES: dict[str, tuple[str, dict[str, t.Any]]] = {
     "/etc/systemd/system/apt-daily-upgrade.service.d/flotilla-member.conf": (
@@ -48,7 +48,7 @@ class MemberPlan:
 
 def removed(host: Host) -> dict[str, t.Any]:
     """Return the service as it is taken away."""
-    absent = [ETCD_WAITS, NOTIFY_COMMAND, *map(host.layout.relocated, (ROOT, *FILES))]
+    absent = [ETCD_WAITS, NOTIFY_COMMAND, UPKEEP, *map(host.layout.relocated, (ROOT, *FILES))]
     return {"name": NAME, "state": "stopped", "enabled": False, "absent": absent}
 
 
@@ -82,6 +82,8 @@ def plan_member(host: Host, cluster: Cluster, controller: Controller, with_users
         return MemberPlan([], [], removed(host)) if host.path("member_unit")["kind"] != "absent" else None
     settings = Fleet.of(host.values)
     configuration = _configuration(settings, host, cluster)
+    if upkeep := fleet.upkeep_files(UPKEEP, host, cluster, controller, with_users):
+        configuration["etcd_upkeep"] = UPKEEP
     values = {
         **host.values,
         "root": layout.relocated(ROOT),
@@ -93,7 +95,7 @@ def plan_member(host: Host, cluster: Cluster, controller: Controller, with_users
     command = {"path": NOTIFY_COMMAND, "content": f"{settings.notify_command}\n", "mode": "0600", "sensitive": True}
     return MemberPlan(
         problems=list(fleet.configuration_problems(configuration)),
-        packages=fleet.LIBRARIES,
+        packages=[*fleet.LIBRARIES, *os_updates.packages(host)],
         service={
             "name": NAME,
             "trees": [{"root": layout.relocated(ROOT), "packed": controller.program("fleet")}],
@@ -102,6 +104,7 @@ def plan_member(host: Host, cluster: Cluster, controller: Controller, with_users
                 {"path": layout.relocated(path), "content": controller.render("fleet", template, values), **options}
                 for path, (template, options) in FILES.items()
             ]
+            + upkeep
             + [command] * bool(settings.notify_command),
             "absent": [] if settings.notify_command else [NOTIFY_COMMAND],
         },

@@ -26,6 +26,8 @@ from .hosts import Cluster, Controller, Host, Values
 
 #: Users of etcd: the controller's, and the two whose passwords all machines share.
 ROOT, API, ENGINE = "root", "fleet-api", "fleet-engine"
+#: The user with which members defragment etcd. That takes the role root, so only they know its password.
+UPKEEP = "fleet-upkeep"
 #: Characters of a secret that the collection has made.
 LENGTH = 40
 
@@ -88,6 +90,11 @@ def _seed(root: str) -> bytes:
 def derived(root: str, user: str) -> str:
     """Return the password of a machine's user in etcd that belongs to a password of root. It does not reveal that."""
     return hmac.new(_seed(root), user.encode(), "sha256").hexdigest()[:LENGTH]
+
+
+def derive_upkeep_password(root: str, api: str) -> str:
+    """Return the password of ``UPKEEP``, which changes with either of these, and so needs no file on the controller."""
+    return derived(root, f"{UPKEEP} {api}")
 
 
 def derivable(host: Host, controller: Controller, user: str) -> list[str]:

@@ -51,8 +51,8 @@ FROZEN = (
     "run fleetd --accept-registry there"
 )
 _NO_SPACE = (
-    "; etcd takes no writes until it has space again: free some (etcdctl compact, etcdctl defrag) or raise "
-    "--quota-backend-bytes, then etcdctl alarm disarm"
+    "; etcd takes no writes until it has space again. If fleetd has made none in ten minutes, free some (etcdctl del, "
+    "compact, defrag) or raise --quota-backend-bytes, then etcdctl alarm disarm"
 )
 RETURN_SECONDS = 5.0  # between two questions whether the nearest endpoint answers again
 DOUBT_SECONDS = 1.0  # how long etcd may look like another one before it is taken for one
@@ -453,7 +453,8 @@ class Etcd:
         """Of the member that is asked first."""
         answer = await self._call(_STATUS, {}, linearizable=False)
         size, in_use, quota = (int(answer.get(name, 0)) for name in ("dbSize", "dbSizeInUse", "dbSizeQuota"))
-        return e.Status(str(answer.get("version", "")), size, in_use, quota or await self._quota_metric())
+        ids = int(answer.get("header", {}).get("member_id", 0)), int(answer.get("leader", 0))
+        return e.Status(str(answer.get("version", "")), size, in_use, quota or await self._quota_metric(), *ids)
 
     async def answering(self) -> dict[str, bool]:
         """Every endpoint, and whether it answers; a refusal is an answer, too."""
@@ -466,14 +467,19 @@ class Etcd:
     async def _quota_metric(self) -> int:
         """The quota as etcd before 3.6 tells it; 0 when it does not."""
         try:
-            async with (
-                asyncio.timeout(self._timeout),
-                self._client().get(_url(self._endpoints[self.cluster.first], "/metrics")) as response,
-            ):
-                quota = re.search(r"^etcd_server_quota_backend_bytes (\S+)$", await response.text(), re.MULTILINE)
-            return int(float(quota[1])) if quota else 0
-        except (TimeoutError, aiohttp.ClientError, OSError, ValueError):
+            text, _date = await self.get_page(self._endpoints[self.cluster.first], "/metrics")
+        except e.Unreachable:
             return 0
+        quota = re.search(r"^etcd_server_quota_backend_bytes (\d[\d.]*(?:e\+\d+)?)$", text, re.MULTILINE)
+        return int(float(quota[1])) if quota else 0
+
+    async def get_page(self, endpoint: str, path: str) -> tuple[str, str]:
+        """Return the text of a member's page, and its header Date."""
+        try:
+            async with asyncio.timeout(self._timeout), self._client().get(_url(endpoint, path)) as response:
+                return await response.text("utf-8", "replace"), response.headers.get("Date", "")
+        except (TimeoutError, aiohttp.ClientError, OSError) as exc:
+            raise _no_answer(endpoint, exc) from None
 
     # -- watches ---------------------------------------------------------------------
 

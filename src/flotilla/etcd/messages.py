@@ -93,6 +93,9 @@ class Status:
     in_use: int
     quota: int
     """How large its database may become, in bytes; 0: not told."""
+    member: int = 0
+    leader: int = 0
+    """The ids of this member and of its leader."""
 
 
 @dataclass(frozen=True)

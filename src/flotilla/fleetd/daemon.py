@@ -58,11 +58,13 @@ from .leader.alarms import Sender
 from .leader.loop import LeaderLoop
 from .leader.notifier import Notifier
 from .maintenance import member
+from .maintenance.defragmentation import Defragmenter
 from .maintenance.health import HealthCheck, watch_replicas
 from .maintenance.os_updates import OsUpdates
 from .maintenance.reboot import Members, Rebooter
 from .maintenance.shutdown_drain import ShutdownDrain
 from .maintenance.upgrade_turn import NoTurnError, give_turn, prepare
+from .maintenance.waiting_updates import watch_updates
 from .protection.operations import Operations
 from .releases.images import ImageCopies
 from .releases.recovery import Recovery
@@ -328,6 +330,9 @@ class Daemon:
         jobs.append(self._rebooter(updates).run())
         if updates:
             jobs.append(updates.run(lambda warnings: self.presence.tell_warnings(warnings, about="update")))
+        jobs.append(watch_updates(self.state_files, lambda warnings: self.presence.tell_warnings(warnings, "packages")))
+        if self.config.etcd_upkeep:
+            jobs.append(Defragmenter(Path(self.config.etcd_upkeep), self.certificates.etcd, self.machine).run())
         if not self.config.disable_engine:
             jobs.append(self.leader.run())
         tasks = [asyncio.ensure_future(job) for job in jobs]
@@ -474,7 +479,7 @@ async def _without_units(config: Config, turn: str | None) -> None:
     certificates = Certificates(config)
     members = Members(config.etcd_servers, api_clients(config, certificates.etcd))
     if turn is None:
-        await member.run(config, machine, members, certificates.renew)
+        await member.run(config, machine, members, certificates)
     else:
         client = members.connect(members.urls)
         try:

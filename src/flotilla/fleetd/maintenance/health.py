@@ -1,8 +1,8 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What will fail on this machine before long: certificates that end, disks that fill, and, told by the machine that
-leads, an etcd near its quota or of a release with known faults. Each warning names the command that fixes it.
+"""What will fail on this machine before long: certificates that end, disks that fill, a wrong clock, and, told by the
+machine that leads, an etcd near its quota or of a release with known faults. Each warning names the fix.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ import os
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from email.utils import parsedate_to_datetime
 from pathlib import Path
 
 from ... import etcd as e
@@ -38,6 +39,7 @@ LIMITS = Limits()
 REPLICA_SECONDS = 60.0  # between two looks at replicas; people hear of one that is unhealthy at both
 UNIT_WARNINGS = "/run/flotilla-*/warning"  # in the runtime directories of units
 REBOOT_DAYS = 7  # that people have for a reboot until they are reminded
+CLOCK_SECONDS = 5.0  # by which a clock may differ from the cluster's
 
 
 def certificate_files(config: Config) -> list[Path]:
@@ -112,6 +114,27 @@ async def etcd_warnings(client: e.Etcd) -> list[str]:
     return [*(f"etcd: {text}" for text in quota), *filter(None, [floor_warning(status.version)])]
 
 
+async def clock_warnings(client: e.Etcd, endpoints: Iterable[str]) -> list[str]:
+    """Return a warning if this clock provably differs from the dates in the answers of most members of etcd."""
+
+    async def compare(endpoint: str) -> str:
+        asked = time.time()
+        _text, date = await client.get_page(endpoint.rstrip("/"), "/version")
+        theirs = parsedate_to_datetime(date).timestamp()  # rounded down to a second
+        if asked - (theirs + 1) > CLOCK_SECONDS:
+            return "ahead of"
+        return "behind" if theirs - time.time() > CLOCK_SECONDS else ""
+
+    # a member that does not answer is no evidence
+    found = await asyncio.gather(*map(compare, endpoints), return_exceptions=True)
+    return [
+        f"the clock is over {CLOCK_SECONDS:.0f} s {side} that of most members of etcd, which upsets schedules and"
+        " the age of copies: see 'timedatectl' here and there, and let them reach a time server (UDP port 123)"
+        for side in ("ahead of", "behind")
+        if found.count(side) > len(found) / 2
+    ]
+
+
 class HealthCheck:
     """Looks every hour and tells all warnings, and when the first certificate ends.
 
@@ -143,6 +166,7 @@ class HealthCheck:
         certificates = await asyncio.to_thread(lambda: [*map(read_certificate, certificate_files(self._config))])
         self._tell_end(first_end(certificates))
         warnings = await asyncio.to_thread(machine_warnings, certificates) + reboot_warnings(self._config)
+        warnings += await clock_warnings(self._etcd, self._config.etcd_servers)
         if self._leads():
             try:
                 warnings += await etcd_warnings(self._etcd)

@@ -20,9 +20,12 @@ from ...store.keys import Keys
 from ...store.model import Machine, encode_machine
 from ..host.systemd import Systemd
 from ..leader.alarms import Sender
+from ..tls import Certificates
+from .defragmentation import Defragmenter
 from .health import HealthCheck
 from .os_updates import OsUpdates
 from .reboot import Members, Rebooter
+from .waiting_updates import watch_updates
 
 log = logging.getLogger(__name__)
 
@@ -59,8 +62,8 @@ async def _watch_etcd(
         await asyncio.sleep(QUORUM_SECONDS)
 
 
-async def run(config: Config, member: Machine, members: Members, renew: Callable[[], bool]) -> None:
-    """Until ``renew``, which has clients show the certificate of now, finds other authorities: systemd starts anew."""
+async def run(config: Config, member: Machine, members: Members, certificates: Certificates) -> None:
+    """Run until the certificates have other authorities: systemd then starts it anew."""
     client, keys = members.connect(members.urls), Keys(config.etcd_key_prefix)
     warnings: dict[str, tuple[str, ...]] = {}
     health = HealthCheck(config, client, leads=lambda: False, tell=lambda texts: warnings.update(health=texts))
@@ -84,13 +87,16 @@ async def run(config: Config, member: Machine, members: Members, renew: Callable
         while True:
             await asyncio.sleep(TELL_SECONDS)
             try:
-                if not renew():
+                if not certificates.renew():
                     return
                 await tell(client, keys, replace(member, warnings=tuple(chain.from_iterable(warnings.values()))))
             except (e.EtcdError, OSError) as exc:
                 log.warning("cannot report this member's status: %s", exc)
 
     jobs = [health.run(), rebooter.run(), keep_telling()]
+    jobs.append(watch_updates(state_files, lambda texts: warnings.update(packages=texts)))
+    if config.etcd_upkeep:
+        jobs.append(Defragmenter(Path(config.etcd_upkeep), certificates.etcd, member).run())
     if config.notify_command:
         sender = Sender(config.notify_command, member.name, state_files.open_lasting("alarms"), is_member=True)
         jobs.append(_watch_etcd(client, keys, member.id, sender, lambda texts: warnings.update(alarms=texts)))

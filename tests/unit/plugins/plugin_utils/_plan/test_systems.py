@@ -65,14 +65,14 @@ SYSTEMS = {
         11, "bullseye", "3.9.2", docker_io="20.10.5", etcd_server="3.3.25", etcd_client="3.3.25", iptables="1.8.7",
         busybox_static="1.30.1", python3_aiohttp="3.7.4", python3_cryptography="3.3.2", python3_requests="2.25.1",
         python3_yaml="5.3.1", haproxy="2.2.9", iproute2="5.10.0", lego="3.2.0", nftables="0.9.8", restic="0.11.0",
-        python3_wsproto="0.15.0", rsync="3.2.3", btrfs_progs="5.10.1", zstd="1.4.8",
+        python3_wsproto="0.15.0", rsync="3.2.3", btrfs_progs="5.10.1", zstd="1.4.8", unattended_upgrades="2.8",
     ),
     "debian-12": debian(
         12, "bookworm", "3.11.2", docker_io="20.10.24", etcd_server="3.4.23", etcd_client="3.4.23", iptables="1.8.9",
         busybox_static="1.35.0", python3_aiohttp="3.8.4", python3_cryptography="38.0.4", python3_requests="2.28.1",
         python3_dbus_fast="1.84.2", python3_wsproto="1.2.0",
         python3_yaml="6.0", haproxy="2.6.12", iproute2="6.1.0", lego="4.9.1", nftables="1.0.6", restic="0.14.0",
-        rsync="3.2.7", btrfs_progs="6.2", zstd="1.5.4",
+        rsync="3.2.7", btrfs_progs="6.2", zstd="1.5.4", unattended_upgrades="2.9.1",
     ),
     "debian-13": debian(
         13, "trixie", "3.13.5", docker_io="26.1.5", docker_cli="26.1.5", docker_buildx="0.13.1",
@@ -80,7 +80,7 @@ SYSTEMS = {
         iptables="1.8.11", busybox_static="1.37.0", python3_aiohttp="3.11.16", python3_cryptography="43.0.0",
         python3_requests="2.32.3", python3_dbus_fast="2.44.1", python3_wsproto="1.2.0",
         python3_yaml="6.0.2", haproxy="3.0.11", iproute2="6.15.0", lego="4.9.1", nftables="1.1.3", restic="0.18.0",
-        rsync="3.4.1", btrfs_progs="6.14", zstd="1.5.7",
+        rsync="3.4.1", btrfs_progs="6.14", zstd="1.5.7", unattended_upgrades="2.12",
     ),
     # has no VERSION_ID until its release
     "debian-testing": System(

@@ -1,0 +1,11 @@
+---
+minor_changes:
+  - >-
+    etcd - fleetd defragments the members one at a time. Near the quota it drops etcd's history, and it disarms the alarm of a full etcd once there is
+    room. For that ``site.yml`` creates the user ``fleet-upkeep``, whose password only members have.
+  - fleet - a Debian or Ubuntu host whose clock nothing sets gets ``systemd-timesyncd``, unless it is a container.
+  - fleet - security updates that have waited for a week, and a clock that is over five seconds off, are notices.
+breaking_changes:
+  - >-
+    fleet - ``site.yml`` installs ``unattended-upgrades``, with the distribution's settings, and hosts take turns at it. To go without, mask
+    ``apt-daily-upgrade.timer`` before the upgrade.
