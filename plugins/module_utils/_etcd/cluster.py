@@ -19,6 +19,8 @@ from .stream import EtcdStreamClient
 _PAUSE = 0.3
 # With etcd's default election timeout an election takes up to 2 s, and a split vote as long again.
 ELECTION_SECONDS = 5.0
+# With the longest election timeout that etcd accepts, 50 s, it begins after up to twice that.
+LONGEST_ELECTION_SECONDS = 100.0
 
 
 class Member(t.NamedTuple):
@@ -139,6 +141,13 @@ class View(t.NamedTuple):
         pairs = [(member, self.statuses.get(member.id)) for member in self.members]
         return [(member, status) for member, status in pairs if isinstance(status, Status)]
 
+    @property
+    def is_electing(self) -> bool:
+        """Whether enough members answer to elect a leader, and none of them is one yet."""
+        votes = [status for member, status in self.answering if not member.is_learner]
+        has_quorum = 2 * len(votes) > sum(not member.is_learner for member in self.members)
+        return has_quorum and all(status.leader != status.member_id for status in votes)
+
     def describe(self, alarm: Alarm) -> dict[str, str]:
         """An alarm the way modules return it."""
         name = next((member.name for member in self.members if member.id == alarm.member_id), "")
@@ -210,10 +219,11 @@ def look_past_election(client: EtcdClusterClient, open_member: OpenMember) -> Vi
     """Look, and look again for ``ELECTION_SECONDS`` while an election would explain what is wrong.
 
     A decision needs this view: during an election a healthy cluster looks like one that has lost members or its quorum.
+    While one is under way, the client's deadline is the limit, as the members' election timeout is not known here.
 
     :raises ClusterError: when no member gives the list
     """
-    until = 0.0
+    first = 0.0
     while True:
         begun = time.monotonic()
         try:
@@ -221,7 +231,8 @@ def look_past_election(client: EtcdClusterClient, open_member: OpenMember) -> Vi
         except EtcdUnavailable as error:
             seen = error
         now = time.monotonic()
-        until = until or now + ELECTION_SECONDS
+        first = first or now
+        until = first + (LONGEST_ELECTION_SECONDS if isinstance(seen, View) and seen.is_electing else ELECTION_SECONDS)
         # a look that the client's deadline cut short would say less than this one
         if not seen.transient or now >= until or client.deadline.left() < now - begun + 2 * _PAUSE:
             break

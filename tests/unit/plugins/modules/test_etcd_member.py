@@ -145,8 +145,23 @@ def test_a_member_is_added_when_an_election_is_over(run_module, serve, monkeypat
     assert result.get("changed") is True, result
 
 
-def test_an_election_that_does_not_end_is_a_refusal(run_module, serve, monkeypatch):
+@pytest.mark.parametrize("election", ["no leader", "a dead leader"])
+def test_a_slow_election_is_waited_for_while_a_majority_answers(run_module, serve, monkeypatch, election):
+    monkeypatch.setattr("time.sleep", lambda seconds: None)
     monkeypatch.setattr(cluster, "ELECTION_SECONDS", 0)
+    server = serve()
+    server._script += [*ELECTIONS[election](server), *look(server)]
+    assert run_module("etcd_cluster_info", endpoints=[server.url])["leader"] == "m1"
+
+
+def test_a_minority_elects_nobody():
+    assert view(*VOTERS, silent=[1]).is_electing
+    assert not view(*VOTERS, silent=[1, 2]).is_electing
+    assert not view(*VOTERS, silent=[2]).is_electing
+
+
+def test_an_election_that_does_not_end_is_a_refusal(run_module, serve, monkeypatch):
+    monkeypatch.setattr(cluster, "LONGEST_ELECTION_SECONDS", 0)
     server = serve()
     server._script += ELECTIONS["no leader"](server)
     result = run_module("etcd_member", endpoints=[server.url], peer_urls=["https://h2:2380"])
