@@ -15,13 +15,15 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from api_server import Server
 from ctl_runner import F1, F2, F3, FLEET, PLAIN, ROOT, Ctl, killed, running
 
-from flotilla.cli.fleetctl import machines, show, watch
+from flotilla.cli.fleetctl import machines, restart, show, watch
 from flotilla.cli.fleetctl.commands import COMMANDS
 from flotilla.cli.fleetctl.complete import offer
 from flotilla.cli.fleetctl.help import command_help
@@ -268,6 +270,14 @@ def test_restart_where_the_unit_is(ctl: Ctl) -> None:
     )
     assert ctl.store.asked == [(F2, Request("restart", "u.service")), (F3, Request("restart", "g.service"))]
     assert ctl.store.units["u.service"].desired == "launched"
+
+
+def test_a_unit_that_dies_right_after_its_restart(ctl: Ctl, monkeypatch: pytest.MonkeyPatch) -> None:
+    failed = replace(ctl.store.published[F2, "u.service"], active="failed", sub="failed")
+    monkeypatch.setattr(restart, "time", SimpleNamespace(sleep=lambda _seconds: ctl.store.publish(failed)))
+    ctl.store.answers = [Answer("", 0)]
+    status, _out, err = ctl("restart", "u")
+    assert (status, "Unit u.service failed" in err) == (1, True)
 
 
 def test_a_restart_that_fails_is_the_last(ctl: Ctl) -> None:

@@ -8,14 +8,20 @@ from pathlib import Path
 
 import pytest
 from fakes import FakeMachine, FakeSystemd, active, put
+from memory_etcd import MemoryEtcd, Server
 from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait, wait_async
 
+from flotilla.common.unit.file import parse_unit
 from flotilla.common.unit.progress import GRACE, REFUSED
+from flotilla.etcd import op_put
+from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.cluster.remote_exec import Executor, Request, execute
 from flotilla.fleetd.host.systemd import ActiveState
 from flotilla.runtime.tasks import cancel_and_wait
+from flotilla.store.keys import Keys
+from flotilla.store.model import Assignment, UnitState, encode_assignment, encode_state
 
 JOB = "shop-job.service"
 
@@ -58,3 +64,15 @@ async def test_a_restart_is_answered_when_its_state_is_written(
     (state,) = await machine.registry.states(unit="u.service")
     await cancel_and_wait(serving)
     assert (answers[-1].code, state.active) == (0, "failed")
+
+
+@pytest.mark.parametrize("query", [{}, {"machine": "m"}, {"machine": "m", "unit": "u.service"}])
+async def test_clients_hear_of_an_update_that_a_machine_may_begin_any_time(query: dict[str, str]) -> None:
+    """Who takes the change back just then must not be told that the old version runs."""
+    api = Registry(etcd := MemoryEtcd(Server()), keys := Keys("/t/"))
+    old, new = (Assignment("u.service", tuple(parse_unit(f"[Service]\nExecStart=/{x}")), "launched") for x in "ab")
+    state = UnitState("u.service", "m", old.hash, "loaded", "active", "running", "launched")
+    await etcd.txn([], [op_put(keys.state("m", "u.service"), encode_state(state))])
+    for assigned, is_updating in ((old, False), (new, True)):
+        await etcd.txn([], [op_put(keys.assign("m", "u.service"), encode_assignment(assigned))])
+        assert [one.updating for one in await api.states(**query)] == [is_updating]

@@ -15,7 +15,7 @@ from fakes import ME, SLEEP, Rig
 from support.wait import wait_async
 
 from flotilla.common.unit.file import parse_unit, serialize
-from flotilla.etcd import KV, RangeResult, WatchEvent
+from flotilla.etcd import KV, RangeResult, Unreachable, WatchEvent
 from flotilla.fleetd.agent import agent as agents
 from flotilla.fleetd.agent import states
 from flotilla.fleetd.agent.local import Local, Step, Way, next_step, way_to
@@ -338,6 +338,25 @@ async def test_what_was_started_before_it_could_update_itself_is_restarted_once(
         await rig.list(want(BY_ITSELF.replace("one", command)))
         assert command in rig.systemd.active["u.service"]
         assert rig.systemd.starts["u.service"] == starts
+
+
+async def test_no_update_begins_of_which_etcd_does_not_know(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A rollback would take the unit's old state for its return."""
+    rig = Rig(tmp_path)
+    await rig.list(want(BY_ITSELF))
+    with monkeypatch.context() as patch:
+        patch.setattr(rig.etcd, "txn", AsyncMock(side_effect=Unreachable("no quorum")))
+        await rig.list(want(BY_ITSELF.replace("one", "two")))
+        assert ("two" in rig.systemd.active["u.service"], rig.agent.errors) == (False, {})
+    await asyncio.sleep(states.UPDATE_RETRY + 1)
+    assert "two" in rig.systemd.active["u.service"]
+
+
+async def test_a_stop_with_the_owner_of_its_namespaces_is_explained(tmp_path: Path, caplog) -> None:
+    rig = Rig(tmp_path)
+    await rig.list(want(f"[Unit]\nPartOf=vpn.service\n{TEXT}[X-Flotilla]\nGroup=shop\n"))
+    await rig.systemd.stop_by_hand("u.service")
+    assert "u.service was stopped on this machine, as it is whenever vpn.service stops" in caplog.text
 
 
 async def test_a_unit_whose_program_has_ended_is_started_anew(tmp_path: Path) -> None:

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import time
+
 from ...client import wait
 from ...client.session import Session, err, mangle
 from ...client.ssh import as_root
@@ -12,9 +14,19 @@ from ...common.unit.progress import Goal
 from ...common.unit.quadlet import restart_command, service_of
 from ...common.unit.records import Unit
 from ...messages.errors import CtlError, UsageError
+from ...messages.service_names import name_in_cluster
 from .change import finish, no_such_unit
 from .names import instances, resolve
 from .remote import PlacedUnit, RemoteCommand, each_machine, places, send, split_place
+
+#: Seconds for which a unit has to outlast its restart. systemd calls most units active as soon as they are forked.
+SETTLE_SECONDS = 1.0
+
+
+def _settle(unit: Unit) -> None:
+    """Give a unit the time to fail. A replica has had that: its restart ends when it is up."""
+    if not name_in_cluster(unit):
+        time.sleep(SETTLE_SECONDS)
 
 
 def _restart_command(session: Session, unit: Unit) -> RemoteCommand:
@@ -53,13 +65,15 @@ def restart(session: Session, arguments: list[str]) -> int:
     return 0
 
 
-def _restart_on_each(session: Session, placed: PlacedUnit, command: RemoteCommand) -> int:
+def _restart_on_each(session: Session, unit: Unit, placed: PlacedUnit, command: RemoteCommand) -> int:
     """Machine after machine, each when the unit is up on the one before."""
     for machine in placed.machines:
         if len(placed.machines) > 1:
             err(f"==> {placed.name} on {session.machine_legend(machine.id)}")
-        status = each_machine(session, placed._replace(machines=[machine]), command)
-        if status := status or finish(session, [Goal(placed.name, "launched", machine=machine.id)], "start"):
+        if status := each_machine(session, placed._replace(machines=[machine]), command):
+            return status
+        _settle(unit)
+        if status := finish(session, [Goal(placed.name, "launched", machine=machine.id)], "start"):
             return status
     return 0
 
@@ -73,9 +87,10 @@ def _restart(session: Session, unit: Unit, place: str) -> int:
     placed = places(session, session.client.unit(name) or unit, place)  # it may have moved while others restarted
     command = _restart_command(session, unit)
     if unit.needs.is_global or session.options.on("ssh"):
-        return _restart_on_each(session, placed, command)
+        return _restart_on_each(session, unit, placed, command)
     answer = send(session, command, name, placed.machines[0])
     if answer.code:
         err(answer.text.rstrip("\n") or f"systemctl restart {name} ended with status {answer.code}")
         return answer.code
+    _settle(unit)
     return finish(session, [Goal(name, "launched")], "start")

@@ -37,7 +37,7 @@ from .attempts import Attempts
 from .failures import Failures
 from .fencing import Fence
 from .files import UnitFiles
-from .holds import Holds
+from .holds import Holds, find_owner
 from .installer import Installer
 from .local import GivenUp, Local, LocalUnits, Step, Way, choose_way, make_local, next_step
 from .quadlets import Quadlets
@@ -268,7 +268,7 @@ class Agent:
                 with self.publisher.starting():
                     await (self._start(want, have) if have and step is Step.START else self._install(want, have))
             elif step is Step.UPDATE and want is not None and have is not None:
-                async with self.publisher.report_update(want) if way is Way.RELOAD else nullcontext():
+                async with self.publisher.report_update(want, self._kick) if way is Way.RELOAD else nullcontext():
                     await self._update(want, have, way)
             elif step is Step.STOP and have is not None:
                 await self._stop(name, have, want)
@@ -537,8 +537,9 @@ class Agent:
         elif waits_for_pod(want, self.local, self.assignments.wanted):
             self._set_local(name, replace(local, job=LOADED))  # it was stopped with its pod, and is started with it
         elif ended.result == "done":
+            how = f"as it is whenever {owner} stops" if (owner := find_owner(want)) else "and not by fleet"
             delay = self._start_later(name)
-            log.warning("%s was stopped on this machine, and not by fleet; it is started again in %.0f s", name, delay)
+            log.warning("%s was stopped on this machine, %s; it is started again in %.0f s", name, how, delay)
 
     def on_reloaded(self) -> None:
         """systemd has loaded all units anew."""

@@ -27,6 +27,7 @@ log = logging.getLogger(__name__)
 GATHER_STATES = 0.03
 """Seconds for which a changed state waits for others, of the same unit (activating, active) or of more of them."""
 STARTING_MOST = 0.2  # seconds for which changed states wait for units that are being started at the same time
+UPDATE_RETRY = 2.0  # seconds after which an update that etcd could not be told of is tried again
 GATHER_PERMITS = 0.005  # seconds for which units that may be started are waited for, to be permitted together
 STARTING_PERMITS = 0.03  # the same while others are being installed
 MAX_PERMITS = 64
@@ -337,16 +338,22 @@ class Publisher:
         await future
 
     @asynccontextmanager
-    async def report_update(self, want: Assignment) -> AsyncIterator[None]:
+    async def report_update(self, want: Assignment, kick: Callable[[str], None]) -> AsyncIterator[None]:
         """Say in etcd that a unit is being updated, from before that begins until it is over. Raises Overtaken.
 
         The unit keeps its old hash meanwhile, so a rollback would otherwise take it for being back already.
+
+        :param kick: has the agent look at the unit again, if the update has to wait for etcd
         """
         self.updating.add(want.name)
         self.changed(want.name)
         try:
-            with suppress(e.EtcdError):  # no reason to fail the update: the state follows when etcd answers
+            try:
                 await self.permit(want.name)
+            except e.EtcdError as error:  # it is no error of the unit, which would fail its release
+                log.info("unit %s: its update waits for etcd: %s", want.name, error)
+                asyncio.get_running_loop().call_later(UPDATE_RETRY, kick, want.name)
+                raise Overtaken from None
             assigned = self.assignments.wanted.get(want.name)
             if assigned is None or assigned.digest != want.digest:
                 raise Overtaken

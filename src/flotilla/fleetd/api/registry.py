@@ -36,6 +36,10 @@ _EVENTS = {
 """What an event calls a change, by the kind of its key."""
 
 
+def _list_states(records: ClusterRecords) -> list[UnitState]:
+    return [replace(state, updating=records.is_updating(state)) for state in records.states.values()]
+
+
 @dataclass(frozen=True)
 class UnitView:
     """A unit with all that the API tells of it, read at one etcd revision."""
@@ -105,17 +109,23 @@ class Registry:
         if unit:
             states = await self._states_on([machine] if machine else [m.id for m in await self.machines()], unit)
         else:
-            prefix = self.keys.state(machine) if machine else self.keys.all("state")
-            states = [*ClusterRecords(self.keys, (await self.etcd.prefix(prefix)).kvs).states.values()]
+            prefixes = (self.keys.assign(machine), self.keys.state(machine))
+            # assignments first: a machine reports an update before it begins, and only while that is assigned
+            kvs = [
+                kv
+                for prefix in (prefixes if machine else map(self.keys.all, ("assign", "state")))
+                for kv in (await self.etcd.prefix(prefix)).kvs
+            ]
+            states = _list_states(ClusterRecords(self.keys, kvs))
         return sorted(states, key=lambda state: (state.name, state.machine))
 
     async def _states_on(self, machines: Sequence[str], unit: str) -> list[UnitState]:
         """States of one unit, in the order of the machines."""
         states: list[UnitState] = []
-        for start in range(0, len(machines), e.MAX_TXN_OPS):
-            part = machines[start : start + e.MAX_TXN_OPS]
-            result = await self.etcd.txn([], [e.op_get(self.keys.state(machine, unit)) for machine in part])
-            states += self._records(result).states.values()
+        for start in range(0, len(machines), size := e.MAX_TXN_OPS // 2):
+            part = machines[start : start + size]
+            reads = [e.op_get(key(machine, unit)) for machine in part for key in (self.keys.assign, self.keys.state)]
+            states += _list_states(self._records(await self.etcd.txn([], reads)))
         return states
 
     async def machines(self) -> list[Machine]:

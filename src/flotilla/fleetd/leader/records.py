@@ -167,6 +167,11 @@ class ClusterRecords:
         """Whether a machine is drained of its data too, and so of its standby copies."""
         return self.draining.get(machine) == MOVING_DRAIN
 
+    def is_updating(self, state: UnitState) -> bool:
+        """Whether a machine is replacing the content that it reports, or has been told to and may begin any time."""
+        assigned = self.assigns.get((state.machine, state.name))
+        return state.updating or (assigned is not None and assigned.hash != state.hash)
+
     def get_protection(self, application: str) -> Protection:
         """Return the record of an application's copies, or an empty one."""
         return self.protections.get(application) or Protection(application)

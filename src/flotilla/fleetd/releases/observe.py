@@ -40,12 +40,6 @@ def _is_unstarted(state: UnitState, unit: Unit) -> bool:
     return state.job == LOADED or (unit.is_job and (state.done or state.error_revision) not in (0, unit.revision))
 
 
-def _is_updating(records: ClusterRecords, state: UnitState) -> bool:
-    """Whether a machine is replacing the content that it reports, or has been told to and may begin any time."""
-    assigned = records.assigns.get((state.machine, state.name))
-    return state.updating or (assigned is not None and assigned.hash != state.hash)
-
-
 def observe(records: ClusterRecords, names: Collection[str]) -> Observation:
     """Return what the API would say of these units, and of all machines."""
     units = {name: _record(records, records.units[name]) for name in names if name in records.units}
@@ -56,7 +50,7 @@ def observe(records: ClusterRecords, names: Collection[str]) -> Observation:
             error=_pick_error(state, records.units.get(name)),
             digest=state.digest,
             unstarted=name in launched and _is_unstarted(state, records.units[name]),
-            updating=_is_updating(records, state),
+            updating=records.is_updating(state),
         )
         for (machine, name), state in records.states.items()
         if name in names
@@ -83,7 +77,7 @@ def ends_running_job(records: ClusterRecords, step: Iterable[Action]) -> bool:
 def meets_running_update(records: ClusterRecords, step: Iterable[Action]) -> bool:
     """Whether a machine is updating a unit of a step that is not stored yet. It finishes that update first."""
     names = {one.name for one in step}
-    return any(one.name in names and _is_updating(records, one) for one in records.states.values())
+    return any(one.name in names and records.is_updating(one) for one in records.states.values())
 
 
 def list_failed(records: ClusterRecords, step: Iterable[Action]) -> list[tuple[str, str]]:
