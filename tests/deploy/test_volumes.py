@@ -272,3 +272,17 @@ def test_a_volume_without_a_record_has_its_owner_too(keys: dict[str, object]) ->
     first = service_plan([{"name": "logs", "image": "x", "volumes": ["spool:/spool"], **keys}])
     (error,) = service_plan([{"name": "web", "image": "x", "volumes": ["spool:/spool"]}], first.units, "blog").errors
     assert "spool, which belongs to the application shop" in error
+
+
+def test_a_refusal_names_the_service_that_mounts_the_volume() -> None:
+    follower = {"name": "a", "image": "x", "constraints": {"machine_of": "notes@1.service"}}
+    (error,) = service_plan([follower, NOTES], reports=[BOTH[0], SILENT]).errors
+    assert error.startswith("service notes may have data (notes) on silent")
+    (error,) = service_plan([follower, NOTES], reports=BOTH, volumes=[replace(RECORD, machine="away")]).errors
+    assert error.startswith("service notes has notes on machine away, which is not present")
+    errors = service_plan([follower, NOTES], reports=[report(name, volumes=("notes",)) for name in "xy"]).errors
+    subjects = [error.partition(" cannot")[0] for error in errors]
+    assert subjects == [
+        "service a, which runs beside notes,",
+        "service notes",
+    ]

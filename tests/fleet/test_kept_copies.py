@@ -5,6 +5,7 @@
 
 import re
 import time
+from dataclasses import replace
 
 import pytest
 from release_cluster import SECONDS
@@ -167,3 +168,22 @@ def test_a_rollback_says_that_no_copy_was_kept(shop: Shop, ours: str) -> None:
     shop.cluster.fail("web:2")
     write(shop, 2, ours)
     assert "was not undone: no copy of the data from before it was kept" in shop.refused("up")
+
+
+def test_down_takes_what_a_machine_sets_aside_after_it_had_listed_the_volumes(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def list_and_return(*arguments: object) -> object:
+        listed, api = volumes_of(*arguments), shop.cluster.api
+        record = shop.cluster.run(api.volumes.read_records()).volumes["a" * 32, "shop_data"]
+        record = replace(record, leftovers={"b" * 32: "aside-20270108T120000"})
+        shop.cluster.volumes["b"] = {"shop_data"}
+        shop.cluster.run(api.etcd.txn([], [op_put(api.keys.volume(*record.key), encode_record(record))]))
+        return listed
+
+    deploy(shop, "")
+    volumes_of = operations.volumes_of
+    monkeypatch.setattr(operations, "volumes_of", list_and_return)
+    shop.ok("down", "--volumes", "--yes")
+    assert ("b", "keep-aside", False) in shop.cluster.tasks
+    assert (shop.cluster.volumes["a"], shop.cluster.volumes["b"]) == (set(), set())

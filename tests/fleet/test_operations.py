@@ -21,6 +21,7 @@ from flotilla.cli.flotilla.backups import parse_until
 from flotilla.common import protocol
 from flotilla.fleetd.data.inventory import list_changed, reconcile
 from flotilla.fleetd.data.kept_copies import Keeping
+from flotilla.fleetd.data.status import Statuses
 from flotilla.fleetd.data.users import Users
 from flotilla.fleetd.data.volume_store import write_records
 from flotilla.fleetd.protection import operations, verify
@@ -457,7 +458,9 @@ def test_a_report_from_during_a_move_that_was_cancelled_changes_no_record(saved:
     before.volumes[record.key] = replace(record, move=MoveState.begin(MoveKind.REQUESTED, other, TOKEN))
     ahead = replace(record, generation=record.generation + 1)
     report = Inventory((FoundVolume(record.name, Marker(ahead.generation, record=ahead.identity)),), ())
-    assert reconcile(after, Users(after), other, report, (), 0).gone == [record]
+    result = reconcile(after, Users(after), other, report, (), 0)
+    assert result.gone == [record]
+    assert "if it has written on core-a since etcd was restored" in result.new[0].loss, "there may be no copy to name"
     result = reconcile(after, Users(after), other, report, list_changed(before, after), 0)
     assert (result.new, result.gone, result.is_complete) == ([], [], False)
 
@@ -471,3 +474,19 @@ def test_a_volume_whose_service_becomes_global_is_still_backed_up_and_does_not_m
     (record,) = image.volumes.values()
     assert record in Users(image).list_data("shop")
     assert "runs on every machine" in saved.refused("volume", "move", "shop_data", "core-b")
+
+
+def test_a_volume_without_an_id_that_is_made_anew_is_not_shown_with_the_backup_of_the_old_one(saved: Shop) -> None:
+    records = saved.cluster.run(saved.cluster.api.volumes.read_records())
+    (old,) = records.volumes.values()
+    records.volumes.clear()
+    protection = records.get_protection("shop")
+    backup = replace(protection.backup, volumes=tuple(replace(one, id="") for one in protection.backup.volumes))
+    inventory = Inventory((FoundVolume(old.name, application="shop"),), ())
+
+    def show_backup(made: float) -> float:
+        records.protections["shop"] = replace(protection, backup=replace(backup, time=made))
+        (records.found[old.key],) = reconcile(records, Users(records), old.machine, inventory, (), 0).found
+        return Statuses(records).describe(records.found[old.key]).backup
+
+    assert [show_backup(made) for made in (100, 100, 200)] == [0, 0, 200]

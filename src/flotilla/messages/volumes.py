@@ -130,6 +130,7 @@ class Volume:
     :ivar recovered: whether the record was made again from its machine's note, so that the data may be newer than
         what etcd knows of their application
     :ivar disposable: whether a verification has made it for its clone
+    :ivar newer_than: for data without an id, the time of the last backup of earlier data of their name; else 0
     """
 
     name: str
@@ -154,6 +155,7 @@ class Volume:
     undone: Mapping[str, int] = field(default_factory=dict)
     recovered: bool = False
     disposable: bool = False
+    newer_than: float = 0.0
 
     @property
     def key(self) -> tuple[str, str]:

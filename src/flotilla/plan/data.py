@@ -92,6 +92,14 @@ def own_data(service: Service) -> list[str]:
     return [one.source for one in data_mounts(service)]
 
 
+def find_user(services: Sequence[Service], service: Service, name: str) -> Service:
+    """Return the service to name beside a volume of this one's ``data``, which are those of its whole group."""
+    for other in (service, *services):
+        if any(re.fullmatch(re.escape(source).replace("%i", r"\d+"), name) for source in own_data(other)):
+            return other
+    return service
+
+
 def with_image_volumes(deployment: Deployment, images: Mapping[str, Image]) -> Deployment:
     """Return the deployment with a name for each anonymous volume of a single replica, which makes it data.
 

@@ -137,7 +137,8 @@ class DataComparison:
             count = 1 if service.alone or service.replicas is None else service.replicas
             names = {expand(name, service.unit(str(index + 1))) for name in service.data for index in range(count)}
             for name in sorted(filter(self._is_new, names)):
-                text = f"service {service.name} may have data ({name}) on {', '.join(silent)}, which did not answer"
+                user = data.find_user(self._after.services, service, name)
+                text = f"service {user.name} may have data ({name}) on {', '.join(silent)}, which did not answer"
                 yield Loss(LossKind.DATA, name, text, "deploy when all machines are there")
 
     def list_uncopied(self, uncopied: Mapping[str, str]) -> Iterator[Loss]:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 
 from ..common.network import NO_NETWORK, ApplicationNetwork, Route, derive_lease_tag
 from ..common.unit.name import expand
-from ..messages.releases import ClusterState, Release, ReleaseUnit, StoredUnit, certificates_group
+from ..messages.releases import SECTION, ClusterState, Release, ReleaseUnit, StoredUnit, certificates_group
 from . import ports, sharing
 from .errors import Conflict
 
@@ -74,12 +74,18 @@ def _find_name_conflicts(release: Release, other: _Owned) -> Iterator[Conflict]:
             yield Conflict(f"unit {unit.name} is there already and belongs to {owner}: {hint}", unit.service)
 
 
+def _list_unwritten(unit: ReleaseUnit | StoredUnit) -> list[str]:
+    """Return a unit's volumes with project files. They are in no claim, as any machine can make them."""
+    marks = (one.value for one in unit.options if (one.section, one.name) == (SECTION, "DataIfWritten"))
+    return next(marks, "").split()
+
+
 def _list_mounted(units: Sequence[ReleaseUnit | StoredUnit]) -> dict[str, str]:
     """Map each volume that these units mount to the name of a service that does."""
     return {
         expand(name, unit.name): unit.service
         for unit in units
-        for name in (*unit.claims.volumes, *unit.claims.read_volumes)
+        for name in (*unit.claims.volumes, *unit.claims.read_volumes, *_list_unwritten(unit))
     }
 
 

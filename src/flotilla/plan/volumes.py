@@ -22,6 +22,7 @@ from ..messages.releases import ClusterState
 from ..messages.volumes import Home, Volume, VolumeIndex, advise_on_loss, is_folder, overlaps
 from ..spec.deployment import Deployment
 from ..spec.service import Service
+from .data import find_user
 
 
 @dataclass
@@ -61,6 +62,9 @@ class VolumePlanner:
         copies = (one for service in self._deployment.services for one in service.unwritten_volumes)
         return any(overlaps(name, needed) for needed in (*self._needed, *copies))
 
+    def _name_user(self, service: Service, name: str) -> str:
+        return find_user(self._deployment.services, service, name).name
+
     def _record(self, name: str, machine: str) -> Volume:
         return Volume(name, machine, "" if name in self._external else self._deployment.name)
 
@@ -94,8 +98,8 @@ class VolumePlanner:
         if is_folder(name) and len(having) == len(reports) > 1 and not (pin or service.separate_data):
             if not service.may_leave_data:
                 self._plan.errors.append(
-                    f"service {service.name} writes to {name}, and all machines have files there: mount it read-only,"
-                    " or choose the machine that has its data with constraints.machine_id"
+                    f"service {self._name_user(service, name)} writes to {name}, and all machines have files there:"
+                    " mount it read-only, or choose the machine that has its data with constraints.machine_id"
                 )
         elif having:
             self._add(self._record(name, machine) for machine in having)
@@ -111,7 +115,9 @@ class VolumePlanner:
         if service.may_leave_data:
             return
         if home.error:
-            self._plan.errors.append(f"service {service.name} {home.error}")
+            others = sorted({self._name_user(service, name) for name in names} - {service.name})
+            beside = f", which runs beside {', '.join(others)}," if others else ""
+            self._plan.errors.append(f"service {service.name}{beside} {home.error}")
         elif pin:
             self._pin(service, names)
         elif home.machine:
@@ -137,7 +143,7 @@ class VolumePlanner:
     def _check_machine(self, service: Service, unit: str, home: Home) -> None:
         machine = next((one for one in self._state.machines if one.id == home.machine), None)
         name = home.volumes[0].name
-        said = f"service {service.name} has {name} on machine {home.machine}, which"
+        said = f"service {self._name_user(service, name)} has {name} on machine {home.machine}, which"
         wanted = allowed_values(text for text in service.constraints.metadata if not text.startswith(BUILT))
         lacking = [key for key, values in wanted.items() if machine and machine.metadata.get(key) not in values]
         is_there = unit in self._stored and self._stored[unit].last_machine == home.machine

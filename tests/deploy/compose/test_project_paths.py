@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from support.compose_files import Files
-from support.planning import Planned, StillCluster, after, list_rollback_losses, report
+from support.planning import Planned, StillCluster, after, list_rollback_losses, report, service_plan
 
 from flotilla.compose import trees
 from flotilla.messages.releases import ClusterState
@@ -198,3 +198,10 @@ def test_another_checkout_of_the_same_files_is_no_change(files: Files) -> None:
 def test_only_the_owner_of_the_checkout_stands_for_that_of_the_first(uid: int, mode: int, seen: int) -> None:
     checkouts = trees.Checkouts(Entry("", FOLDER, 0o755, 1001, 1001), Entry("", FOLDER, 0o755, 1000, 1000))
     assert checkouts.translate(Entry("a", mode=mode, uid=uid, gid=uid)) == Entry("a", mode=mode, uid=seen, gid=seen)
+
+
+def test_a_volume_that_is_no_data_yet_has_its_owner(files: Files) -> None:
+    first = plan(files, web := {"web": ["./conf:/c"]})
+    (error,) = service_plan([{"name": "other", "image": "x", "volumes": ["shop_conf:/c"]}], first.units, "blog").errors
+    assert "shop_conf, which belongs to the application shop" in error
+    assert plan(files, web, **after(first)).errors == []

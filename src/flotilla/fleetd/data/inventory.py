@@ -152,8 +152,9 @@ class _Reconciler:
         """Have the record follow data that have moved here. What its machine has is set aside."""
         label, records = format_aside_label(self._now), self._records
         loss = (
-            f"has its newest data on {records.host_name(own.machine)}, and runs there again; what it may have written"
-            f" on {records.host_name(record.machine)} since etcd was restored is kept there, as VOLUME.{label}"
+            f"has its newest data on {records.host_name(own.machine)}, and runs there again; if it has written"
+            f" on {records.host_name(record.machine)} since etcd was restored, that is set aside there, and"
+            " 'flotilla volume ls' lists it"
         )
         previous = tuple(sorted({*own.previous, *record.previous, record.machine} - {own.machine}))
         leftovers = {**record.leftovers, record.machine: label}
@@ -190,6 +191,9 @@ class _Reconciler:
             volume = known or Volume(found.name, self._machine, noted.application if noted else "")
             owners = (self._users.units[name].application for name in self._users.list_global_users(volume))
             owner = next(owners, volume.application or ("" if noted else found.application))
+            backup = self._records.get_protection(owner).backup
+            if not (known or found.marker) and backup and backup.has(volume):  # it has only what was found before
+                volume = replace(volume, newer_than=backup.time)
             self.result.found.append(replace(volume, application=owner, size=found.size or volume.size))
 
     def check_snapshots(self, snapshots: Collection[StoredSnapshot]) -> None:

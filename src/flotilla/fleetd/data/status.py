@@ -39,6 +39,8 @@ def _judge_backup(volume: Volume, record: Protection, verified: Mapping[str, Ver
     failure = record.get_error(BACKUP) and f"its last backup has failed: {record.get_error(BACKUP)}"
     if record.backup is None or (saved := record.backup.find(volume)) is None:
         return 0, failure
+    if record.backup.time <= volume.newer_than:
+        return 0, failure
     if record.has_new_target:
         return 0, failure or f"{record.target} has got no backup yet: run 'flotilla -p {record.application} backup'"
     if record.unreadable or verified.get(BACKUP, Verdict()).has_failed:

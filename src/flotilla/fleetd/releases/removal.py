@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 
 from ... import etcd as e
@@ -17,13 +17,28 @@ from ...messages.releases import Application, Release, ReleaseStatus, certificat
 from ...spec.proxy import read_expiry
 from ...store.files import FileError, name_secrets_file
 from ...store.model import RecordError, decode_all, encode_record
+from ..data.users import Users
 from ..leader.loop import LeaderLoop
+from ..leader.records import ClusterRecords
 from . import history
 from .store import ReleaseStore
 
 log = logging.getLogger(__name__)
 
 EXPIRY_SECONDS = 3600.0  # between two looks for histories that are too old
+
+
+def list_late_copies(
+    records: ClusterRecords, application: str, removed: Collection[tuple[str, str]]
+) -> list[tuple[str, str]]:
+    """Return the keys of the copies of removed volumes that the client could not list, and that no unit uses.
+
+    The stop of the services may have emptied a volume, whose full copy is then kept. And a machine that has returned
+    after a failover sets its data aside, at the latest when their volume is removed.
+    """
+    users, gone = Users(records), {name for machine, name in removed if (machine, name) not in records.volumes}
+    copies = (one for one in records.volumes.values() if one.application == application and one.copy_of in gone)
+    return [one.key for one in copies if one.key not in removed and not users.list_all_users(one)]
 
 
 async def clear(

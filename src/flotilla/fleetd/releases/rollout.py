@@ -292,16 +292,18 @@ class Phase:
         """Remove the volumes that go with an application, and return why some are left."""
         store, errors = VolumeStore(self._store.etcd, self._store.keys, self._worker.ask), []
         going = {(machine, name) for machine, names in release.remove_volumes.items() for name in names}
-        # the stop of the services may have emptied a volume, whose kept copy the client could not list
-        kept = (one for one in self._worker.leader.records.volumes.values() if one.kept_until)
-        originals = {name for _machine, name in going}
-        late = {one.key for one in kept if one.application == self._name and one.copy_of in originals}
-        for machine, name in sorted(going | late):
-            await self._guarded([])  # no data go for a release that was cancelled, or by a former leader
-            try:
-                await store.remove(machine, name)
-            except (RefusedError, WorkError) as error:
-                errors.append(str(error))
+
+        async def remove(keys: Iterable[tuple[str, str]]) -> None:
+            for machine, name in sorted(keys):
+                await self._guarded([])  # no data go for a release that was cancelled, or by a former leader
+                try:
+                    await store.remove(machine, name)
+                except (RefusedError, WorkError) as error:
+                    errors.append(str(error))
+
+        await remove(going)
+        if going:
+            await remove(removal.list_late_copies(await store.read_records(), self._name, going))
         return errors
 
     async def _remove(self, release: Release) -> None:
