@@ -6,6 +6,7 @@
 import argparse
 import io
 import json
+import re
 import signal
 import subprocess
 import sys
@@ -128,7 +129,7 @@ def builds(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 def test_a_built_image_reaches_all_machines_and_only_another_result_is_a_release(shop: Shop, builds: list[str]) -> None:
     built, name = shop.cluster.built, "shop-api:flotilla-one"
-    assert "Copied shop-api to 1 machine," in shop.up(1, "api: {build: .}")
+    assert re.search("Copied shop-api to 1 machine, .* beyond what was there", shop.up(1, "api: {build: .}"))
     wait(
         "the leader's copy", SECONDS, lambda: all(one.metadata for one in shop.cluster.run(shop.cluster.api.machines()))
     )
@@ -199,6 +200,7 @@ def test_a_release_that_follows_at_once_does_not_end_the_watch(shop: Shop) -> No
     shop.up(1)
     shop.up(2, monitor=600)
     shop.up(2, "extra: {image: x}", monitor=600)
+    assert re.findall("superseded|monitoring", shop.ok("history")) == ["superseded", "monitoring"]
     shop.cluster.crash(WEB[0])
     shop.cluster.until("deployed", "monitoring", "rolled-back")
     shop.cluster.crash(WEB[0])

@@ -181,3 +181,10 @@ def test_a_restore_lets_a_run_finish_and_puts_off_the_next_one(shop: Shop, monke
     starts = shop.starts(JOB)
     job.look()
     assert shop.starts(JOB) == starts + 1
+
+
+def test_a_run_that_waits_for_the_one_before_is_not_shown_in_the_past(job: Job) -> None:
+    job.next_run = time.time() + 2
+    job.begin("a1")
+    time.sleep(3)
+    assert "after this run" in job.shop.ok("ps")

@@ -399,3 +399,14 @@ def test_without_etcd_there_is_no_all_clear(tmp_path: Path, capfd: pytest.Captur
     with Server(store, tmp_path / "s", notices=lambda: ()) as server:
         assert main(["--endpoint", f"unix://{server.path}", "notices"]) == 1
     assert "etcd has no quorum" in capfd.readouterr().err
+
+
+def test_a_machine_that_an_upgrade_has_missed_is_told_of() -> None:
+    def tell(*versions: str) -> list[n.Notice]:
+        machines = (Machine(key, "10.0.0.1", version=version) for key, version in zip((A, B), versions, strict=True))
+        return list(n.of_machines({}, image(**{f"presence__{one.id}": encode_machine(one) for one in machines})))
+
+    assert tell("5.1.0", "5.1.2") == []
+    (notice,) = tell("5.1.0", "5.0.0")
+    assert (notice.subject, notice.lasts) == (f"{B} outdated", n.UPGRADE)
+    assert notice.text.endswith("run site.yml")

@@ -150,3 +150,15 @@ async def test_garbage_questions_are_survived(etcd: tuple[Etcd, Keys]) -> None:
 def test_only_the_few_allowed_programs_are_run(request_: Request) -> None:
     with pytest.raises(RequestError):
         command(request_)
+
+
+async def test_an_answer_that_etcd_refuses_is_no_silence(
+    etcd: tuple[Etcd, Keys], monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def answer_at_length(*_arguments: object) -> AsyncIterator[Answer]:
+        yield Answer("x" * 1_700_000, 0)
+
+    monkeypatch.setattr(remote_exec, "run", answer_at_length)
+    answer = await whole(etcd, Request("status", "u.service"))
+    assert (answer.code, "request is too large" in answer.text) == (1, True)
+    assert "(status) cannot be answered" in caplog.text

@@ -16,6 +16,7 @@ from .templates import IN_VOLUMES, SUPPORTED, TEMPLATE
 #: Keys of a service whose values its program, or a reader of the engine's socket, gets to see.
 _SETTINGS = ("command", "dns", "entrypoint", "environment", "extra_hosts", "healthcheck", "labels")
 _TRAEFIK_NETWORK = re.compile(r"--providers\.docker\.network=\S+")
+_TRAEFIK_IMAGE = re.compile(r"(.*/)?traefik([:@].*)?")
 
 
 def _texts(value: object) -> Iterator[str]:
@@ -84,6 +85,8 @@ def _judge_paths(name: str, service: Model, report: Report) -> None:
 def _judge_engine_networks(name: str, project: Project, mounts: Mounts, report: Report) -> None:
     """Warn if a program with the engine's socket is told the name of a network, as to start containers in it."""
     # traefik only chooses an address by it, and falls back to the one that a container has
+    if _TRAEFIK_IMAGE.fullmatch(project.model["services"][name].get("image") or ""):
+        return
     told = _TRAEFIK_NETWORK.sub("", _settings({**project.model["services"][name], "labels": None}, mounts))
     for key in project.model.get("networks") or ():
         network = networks.cluster_name(project, key)

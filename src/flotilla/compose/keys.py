@@ -185,7 +185,7 @@ KEYS: dict[str, Key] = {
     "services.*.domainname": _option("--domainname"),
     "services.*.entrypoint": Key("`docker run --entrypoint`; the same warning as for `command`"),
     "services.*.env_file": _RESOLVED,
-    "services.*.environment": Key("`secret_environment`; what has several lines is `environment`"),
+    "services.*.environment": Key("stored encrypted, as `secret_environment` is; a value may have several lines"),
     "services.*.expose": _option("--expose", "also tells a proxy the port. Other services reach all ports without it"),
     "services.*.extends": _RESOLVED,
     "services.*.external_links": _refused(
@@ -237,9 +237,7 @@ KEYS: dict[str, Key] = {
     "services.*.pid": _option("--pid", "`service:NAME` is `namespaces`"),
     "services.*.pids_limit": _option("--pids-limit"),
     "services.*.platform": _option("--platform"),
-    "services.*.ports": Key(
-        "`service_proxies`: they answer on all machines. A start does not wait for them if all are at `127.0.0.1`"
-    ),
+    "services.*.ports": Key("`service_proxies`: they answer on all machines"),
     "services.*.ports.mode": Key("`host`: `ports` of the machine that runs the service"),
     "services.*.post_start": _HOOK,
     "services.*.pre_start": _HOOK,

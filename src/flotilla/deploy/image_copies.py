@@ -69,7 +69,8 @@ class Copier:
             sources = (*sources, *now)
             sizes += [one.get(FetchImages) for one in reports]
         machines = f"{len(sizes)} machine{'s' * (len(sizes) > 1)}"
-        self.note(f"Copied {pin.reference} to {machines}, {sum(sizes) / 1e6:.2f} MB in all")
+        total = f"{sum(sizes) / 1e6:.2f} MB in all beyond what was there or on its way"
+        self.note(f"Copied {pin.reference} to {machines}, {total}")
 
     def _describe_progress(self, image: str, machines: Sequence[str]) -> str:
         try:

@@ -163,28 +163,31 @@ def published_by_others(state: ClusterState, protocol: str = "tcp") -> dict[int,
 
 def foreign_listeners(
     state: ClusterState, reports: Iterable[MachineReport], protocol: str = "tcp"
-) -> dict[int, dict[str, Listener]]:
-    """Map each port that something else than the application listens at to those listeners, by host name."""
+) -> dict[int, dict[str, str]]:
+    """Map each port that something else than the application listens at to words for those listeners, by host name."""
     own = state.own_claims
     routes = state.own_network.routes
     ports = (*(port for held in own for port in held.ports), *map(_claim, routes))
     # a container in the network of its machine looks like any program there
     in_host_network = any(held.host_network for held in own)
-    listeners: dict[int, dict[str, Listener]] = {}
+    listeners: dict[int, dict[str, str]] = {}
     for report in reports:
         for one in (one for one in report.get(ListResources).listeners if one.protocol == protocol):
             if not collision((host_port("", one.port, 0, protocol),), ports) and (one.container or not in_host_network):
-                listeners.setdefault(one.port, {})[report.name] = one
+                listeners.setdefault(one.port, {})[report.name] = _describe_listener(one, report)
     return listeners
 
 
-def holder(listeners: t.Mapping[str, Listener]) -> str:
+def _describe_listener(listener: Listener, report: MachineReport) -> str:
+    if any(one.project and one.name == listener.container for one in report.get(ListResources).containers):
+        return f'container {listener.container}, which "docker compose down" removes'
+    return f"container {listener.container}" if listener.container else listener.program or "a program"
+
+
+def holder(listeners: t.Mapping[str, str]) -> str:
     """Return words that say on which host and by what a port is taken, for the first of several hosts."""
-    host, listener = min(listeners.items(), key=lambda item: item[0])
-    if listener.container:
-        hint = 'which "docker compose down" removes if docker compose has made it'
-        return f"on {host} by container {listener.container}, {hint}"
-    return f"on {host} by {listener.program or 'a program'}"
+    host, listener = min(listeners.items())
+    return f"on {host} by {listener}"
 
 
 def in_use(deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport]) -> list[str]:

@@ -19,7 +19,7 @@ from support.planning import after, report, service_plan
 
 from flotilla.compose import install
 from flotilla.compose.keys import KEYS, above
-from flotilla.messages.machine_requests import Image, Listener
+from flotilla.messages.machine_requests import ForeignContainer, Image, Listener
 from flotilla.messages.volumes import Volume
 from flotilla.plan.data import find_metadata_errors
 from flotilla.spec.container import ContainerConfig, Mount, Port, Ulimit
@@ -245,7 +245,10 @@ def test_a_port_that_a_machine_has_for_something_else(files: Files) -> None:
     ]
     begin = "shop/0.yaml: services.web.ports: port 80 is taken on"
     assert files.read(text, reports=there).errors == [f"{begin} c-03 by nginx: free it, or publish another one"]
-    (problem,) = files.read(text, reports=[report("c-01", listeners=(Listener(80, container="shop-web-1"),))]).errors
+    taken, of_compose = (Listener(80, container="shop-web-1"),), (ForeignContainer("shop-web-1", project="other"),)
+    (problem,) = files.read(text, reports=[report("c-01", listeners=taken)]).errors
+    assert problem == f"{begin} c-01 by container shop-web-1: free it, or publish another one"
+    (problem,) = files.read(text, reports=[report("c-01", listeners=taken, containers=of_compose)]).errors
     assert problem.startswith(f'{begin} c-01 by container shop-web-1, which "docker compose down"')
 
     def stored(group: str) -> dict[str, Any]:
@@ -386,9 +389,12 @@ networks: {n: {attachable: true}, m: {attachable: false}}
     ]
 
 
-@pytest.mark.parametrize(("option", "count"), [("--network=jobs", 1), ("--providers.docker.network=jobs", 0)])
-def test_a_network_that_a_user_of_the_socket_would_miss_is_warned_of(files: Files, option: str, count: int) -> None:
-    service = {"image": "x", "command": [option], "networks": ["n"], "volumes": ["/run/docker.sock:/docker.sock"]}
+@pytest.mark.parametrize(
+    ("image", "option", "count"),
+    [("x", "--network=jobs", 1), ("x", "--providers.docker.network=jobs", 0), ("traefik:3", "network: jobs", 0)],
+)
+def test_a_network_that_a_user_of_the_socket_would_miss_is_warned_of(files: Files, image, option, count) -> None:
+    service = {"image": image, "command": [option], "networks": ["n"], "volumes": ["/run/docker.sock:/docker.sock"]}
     warnings = files.read(json.dumps({"services": {"a": service}, "networks": {"n": {"name": "jobs"}}})).warnings
     assert sum("networks.n: the engine has no network jobs" in one for one in warnings) == count
 

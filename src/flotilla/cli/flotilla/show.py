@@ -17,6 +17,7 @@ from ...common import codec
 from ...common.unit.api import error_message
 from ...messages.errors import CtlError
 from ...messages.overview import FAILED, NO_ALARMS, ApplicationView, Figures, Overview, Problem, ReplicaView, Usage
+from ...messages.releases import MONITORING
 from ...messages.service_names import explain_unknown, require_history, short_name
 from ..fleetctl.table import render, to_json
 from .context import Context
@@ -74,6 +75,12 @@ def describe_run(replica: ReplicaView) -> str:
     return f"{run.result}{f' ({run.status})' * (run.result == FAILED)}, {format_minute(run.began)}"
 
 
+def _describe_next_run(job: ReplicaView) -> str:
+    if 0 < job.next_run <= time.time():
+        return "after this run" if job.state == "running" else "due"
+    return format_minute(job.next_run)
+
+
 def ps_command(context: Context) -> int:
     application = fetch_application(context)
     services = _choose(application, context.arguments.services)
@@ -86,7 +93,7 @@ def ps_command(context: Context) -> int:
     }
     if any(one.schedule for one in replicas):
         columns["LAST RUN"] = [*map(describe_run, replicas)]
-        columns["NEXT RUN"] = [format_minute(one.next_run) for one in replicas]
+        columns["NEXT RUN"] = [*map(_describe_next_run, replicas)]
     if any(one.reason for one in replicas):
         columns["REASON"] = [one.reason for one in replicas]
     print_records(context, [*map(asdict, replicas)], [[*columns], *zip(*columns.values(), strict=True)])
@@ -230,7 +237,7 @@ def history_command(context: Context) -> int:
     rows = [
         [
             f"{one.number}{' *' * (one == history.current)}",
-            one.state,
+            "superseded" if one.state == MONITORING and one != history.current else one.state,
             one.finding,
             format_minute(one.created),
             one.author,

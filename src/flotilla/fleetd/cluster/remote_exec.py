@@ -241,9 +241,8 @@ class Executor:
         except ValueError as exc:  # RequestError is one
             log.warning("request %s: %s", number, exc)
             return
-        # the client that gets no last piece reports that
-        with suppress(e.EtcdError):
-            count = 0
+        count = 0
+        try:
             if request.what in _STARTS:
                 # May take long: an empty piece tells at once that the machine is there.
                 await self._put(number, count, Answer(""), lease)
@@ -255,6 +254,12 @@ class Executor:
                         self._usage_limit.take(len(answer.text), time.monotonic())
                     await self._put(number, count, answer, lease)
                     count += 1
+        except e.EtcdError as error:
+            if error.code == e.NOT_FOUND:  # the lease has ended: the client has gone
+                return
+            log.warning("request %s (%s) cannot be answered: %s", number, request.what, error)
+            with suppress(e.EtcdError):  # the client that gets no last piece reports that
+                await self._put(number, count, Answer(f"\nits answer did not pass through etcd: {error}\n", 1), lease)
 
     def _answers(self, request: Request) -> AsyncGenerator[Answer, None]:
         if request.what == "usage":

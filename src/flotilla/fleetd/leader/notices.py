@@ -17,6 +17,7 @@ from typing import Any
 
 from ... import etcd as e
 from ...common import codec
+from ...common.protocol import Version
 from ...common.reserved_ports import VRRP_GROUP
 from ...common.unit.faults import SYSTEMD
 from ...common.unit.file import runs_once
@@ -39,6 +40,7 @@ LATER = 600.0
 """Seconds that a problem has to last. The longer one is for what a reboot explains."""
 GONE = 20.0  # for a machine that has announced no shutdown: with its lease and an election, that is within a minute
 STALL = 25.0  # for an etcd that takes no writes: an election or a member's restart is over sooner
+UPGRADE = 3600.0  # for a machine with an earlier version: site.yml upgrades one at a time
 BACKUP_GRACE = 1800.0  # seconds after its time, beside those that the last one took, at which a backup is overdue
 FAILURES_TOLD = 86400  # seconds after which a failed release is no news
 MOST_CHARACTERS = 2000  # of a text
@@ -217,6 +219,20 @@ def of_machines(machines: Mapping[str, str], records: ClusterRecords) -> Iterato
             yield Notice("machine", f"{machine.id} {kind}", f"machine {legend} {text}", lasts=SOON * (kind == SYSTEMD))
         for warning in machine.warnings:
             yield _of_warning(machine.id, legend, warning)
+    yield from _list_outdated(records.presence.values())
+
+
+def _list_outdated(machines: Collection[Machine]) -> Iterator[Notice]:
+    """Yield a notice for each machine that an upgrade has missed."""
+    versions = {machine.id: Version(machine.version, machine.protocol) for machine in machines}
+    newest = max(versions.values(), key=lambda version: version.order, default=Version())
+    for machine in machines:
+        if versions[machine.id].order < newest.order:
+            text = (
+                f"machine {_legend(machine.id, _place(machine))} has {versions[machine.id]} and others have {newest},"
+                " so deployments are refused, and it may not serve all applications: run site.yml"
+            )
+            yield Notice("machine", f"{machine.id} outdated", text, lasts=UPGRADE, public=True, is_advice=True)
 
 
 def _of_warning(machine_id: str, legend: str, warning: str) -> Notice:

@@ -147,7 +147,9 @@ function serviceRows(application) {
 function jobRow(job) {
   const run = job.last_run, result = run && `${run.result}${run.result === "failed" ? ` (${run.status})` : ""}`;
   const last = run ? h("span", {}, wrong(result, hasFailed(job)), h("small", { textContent: `${minute(run.began)} on ${run.machine}` })) : "none yet";
-  return [h("b", { textContent: job.name }), job.schedule, last, job.next_run ? minute(job.next_run) : job.state];
+  const due = job.state === "running" ? "after this run" : "due";
+  const next = job.next_run > Date.now() / 1000 ? minute(job.next_run) : due;
+  return [h("b", { textContent: job.name }), job.schedule, last, job.next_run ? next : job.state];
 }
 
 function releaseRow(name, { number, state, created, author, commit = "", summary, verdict, evidence, needs_attention: needsAttention, is_current: isCurrent }) {
