@@ -276,6 +276,8 @@ class UnitState:
     """The machine is replacing the content ``hash`` by a reload, so that content may have stopped running."""
     excused: bool = False
     """It has failed with its machine, which is no end by itself."""
+    is_culprit: bool = False
+    """It was killed for using up its machine's disk, memory or processes, and would use up those of the next."""
 
 
 def _dump(record: dict[str, object], **optional: object) -> str:

@@ -44,6 +44,13 @@ class Rig:
         return self.failures.add_to(UnitState(NAME, "a", self.want.hash, "loaded", self.state.active, self.state.sub))
 
 
+def test_a_culprit_is_told_for_as_long_as_the_supervisor_names_it() -> None:
+    rig = Rig()
+    for names in ([NAME], []):
+        rig.failures.on_culprits(names)
+        assert rig.told.is_culprit == bool(names)
+
+
 def test_five_failures_in_a_row_are_told_while_it_is_down(monkeypatch: pytest.MonkeyPatch) -> None:
     rig = Rig()
     assert [rig.see(UP, RESTING).keeps_failing for _ in range(5)] == [False] * 4 + [True]

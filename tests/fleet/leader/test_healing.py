@@ -76,6 +76,11 @@ def test_what_does_not_suffer_or_cannot_move_stays(text: str, faults: dict[str, 
     assert Cluster(text, **faults).settle() == "a"
 
 
+def test_what_was_killed_for_filling_its_machine_is_not_handed_to_the_next() -> None:
+    assert Cluster().fail(is_culprit=True) == Cluster(a="disk").fail(is_culprit=True) == "a"
+    assert Cluster(a="engine").fail(is_culprit=True) != "a"
+
+
 def test_without_memory_only_what_is_down_leaves() -> None:
     cluster = Cluster(a="memory")
     assert [cluster.settle(), cluster.settle(active="activating")] == ["a", "b"]

@@ -77,6 +77,7 @@ class Failures:
         self._wanted, self._restart, self._changed = wanted, restart, changed
         self._histories: dict[str, _History] = {}
         self._restarts: dict[str, asyncio.Task[None]] = {}
+        self._culprits: set[str] = set()
 
     def _history(self, name: str) -> _History | None:
         want = self._wanted(name)
@@ -121,7 +122,14 @@ class Failures:
             keeps_failing=keeps_failing,
             was_stable=keeps_failing and history.was_stable,
             crashes=history.crashes,
+            is_culprit=state.name in self._culprits,
         )
+
+    def on_culprits(self, names: Collection[str]) -> None:
+        """These units were killed for harming this machine, and no others."""
+        changed, self._culprits = self._culprits.symmetric_difference(names), set(names)
+        for name in changed:
+            self._changed(name)
 
     def on_unhealthy(self, names: Collection[str]) -> None:
         """These units are unhealthy now, and no others."""

@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 
-from ...common.unit.faults import DISK, KINDS, NETWORK, SYSTEMD
+from ...common.unit.faults import DISK, KINDS, MEMORY, NETWORK, SYSTEMD
 from ...common.unit.file import requirements, runs_once
 from ...messages.volume_calls import CheckVolumes, DropSnapshots, EnterPool
 from ...messages.volumes import UNCHECKED, MoveKind, MovePlan, StoredSnapshot
@@ -61,7 +61,9 @@ def fault_of(own: Protected, users: Users, records: ClusterRecords) -> str:
         return ""
     kinds = machine.faults.keys() - widespread(records.presence) - {SYSTEMD, *machine.recovering}
     services = (name for name in users.of(own.volumes) if not runs_once(users.units[name].options))
-    states = (records.states.get((own.machine, name)) for name in services)
+    states = [records.states.get((own.machine, name)) for name in services]
+    if any(state and state.is_culprit for state in states):  # it would use up the standby's machine too
+        kinds -= {DISK, MEMORY}
     is_down = any(one and one.job == LAUNCHED and one.active in ("activating", "failed") for one in states)
     # a container runs on without its engine, and so do its standby copies
     harmful = kinds if is_down else kinds & {NETWORK, DISK}

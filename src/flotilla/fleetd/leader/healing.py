@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace
 
-from ...common.unit.faults import MEMORY, SYSTEMD, cause
+from ...common.unit.faults import DISK, MEMORY, SYSTEMD, cause
 from ...common.unit.file import runs_once
 from ...store.model import LAUNCHED, NOT_FAILED, Failed, Machine, Target, Unit
 from .exits import find_end
@@ -64,6 +64,8 @@ class Healing:
         if find_end(self._snap, unit, [host.machine.id]) == "failed":
             return ""
         state = self._snap.states.get((host.machine.id, unit.name))
+        if state and state.is_culprit and not (kinds := [kind for kind in kinds if kind not in (DISK, MEMORY)]):
+            return ""
         # what runs without memory may be what has taken it, and would take that of the next machine
         if kinds == [MEMORY] and (unit.desired != LAUNCHED or state is None or state.active == "active"):
             return ""
@@ -77,7 +79,7 @@ class Healing:
     def after_failure(self, unit: Unit, machine: str) -> Failed | None:
         """Return that with its machine, if it keeps failing there and is worth a try on another one."""
         state = self._snap.states.get((machine, unit.name))
-        if state is None or not state.keeps_failing or state.hash != unit.hash:
+        if state is None or not state.keeps_failing or state.is_culprit or state.hash != unit.hash:
             return None
         # a release is rolled back, and what fails on several machines is no fault of theirs
         if unit.application in self._snap.releasing or self._failing[group_of(unit.name)] > 1:
