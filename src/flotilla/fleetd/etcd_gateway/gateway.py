@@ -101,6 +101,8 @@ class Tenant:
         self._limit = RateLimit(BURST, RATE)
         self._size, self._written, self._measured = 0, 0, -float("inf")
         self._watches, self._calls = 0, asyncio.Semaphore(MOST_CALLS)
+        self.refused_at = -float("inf")
+        """When a write was last refused for its rate or its size, by the monotonic clock."""
 
     async def serve(self, method: Method, requests: AsyncIterator[Message], send: Send, budget: Budget) -> None:
         """Answer the requests of one call of the container with this budget. Raises RefusalError."""
@@ -142,6 +144,7 @@ class Tenant:
 
     def _charge(self, size: int) -> None:
         if self._limit.wait(now := time.monotonic()):
+            self.refused_at = now
             raise RefusalError(e.EXHAUSTED, "etcdserver: too many requests")
         self._limit.take(size, now)
 
@@ -162,6 +165,7 @@ class Tenant:
             kvs = (await self._call(RANGE, {"key": self._space.prefix, "range_end": self._space.end})).get("kvs", ())
             self._size = sum(KEY_BYTES + len(one["key"]) + len(one.get("value", b"")) for one in kvs)
         if self._size + self._written + size > QUOTA:
+            self.refused_at = time.monotonic()
             raise RefusalError(e.EXHAUSTED, f"an application has {QUOTA >> 20} MiB in etcd: delete some keys")
         self._written += size
 

@@ -13,10 +13,13 @@ import os
 import socket
 import ssl
 import sys
+import time
+from contextlib import suppress
 from pathlib import Path
 
 from ... import etcd as e
 from ...common import codec
+from ...common.atomic_file import write_atomic
 from ...messages.gateway_handover import ACCESS_FILE, CERTIFICATE_FILE, USERS_FILE, Access
 from ...runtime.sd_notify import notify
 from .gateway import ANSWER_BYTES
@@ -25,6 +28,10 @@ from .server import Server
 log = logging.getLogger(__name__)
 
 _PASSED_FD = 3
+#: The RuntimeDirectory of its unit.
+RUNTIME = "/run/flotilla-etcd-gateway"
+#: Seconds for which an application is named after a refusal, and between two looks for such.
+NAMED_SECONDS, LOOK_SECONDS = 3600.0, 5.0
 
 
 class Upstream:
@@ -66,9 +73,21 @@ def find_application(users: Path, address: str) -> str:
         return ""
 
 
+async def name_refused(server: Server, path: Path) -> None:
+    """Keep a warning for each application that writes too much in a file, of which fleetd makes notices."""
+    told: list[str] = []
+    while True:
+        if (names := server.list_refused(time.monotonic() - NAMED_SECONDS)) != told:
+            hint = "writes more to etcd than it may, and the excess is refused: have it write less, or delete its keys"
+            with suppress(OSError):  # a full /run must not end the leases
+                write_atomic(path, "".join(f"the application {name} {hint}\n" for name in names), 0o600)
+                told = names
+        await asyncio.sleep(LOOK_SECONDS)
+
+
 async def _serve(listener: socket.socket, users: Path, credentials: Path) -> None:
     server = Server(lambda address: find_application(users, address), Upstream(credentials).get_client)
-    tasks = set[asyncio.Task[None]]()
+    tasks = {asyncio.create_task(name_refused(server, Path(RUNTIME, "warning")))}
     listener.setblocking(False)
     notify("READY=1")
     while True:

@@ -93,6 +93,10 @@ class Server:
         self._budgets = defaultdict[str, Budget](Budget)
         self._open = Counter[str]()
 
+    def list_refused(self, since: float) -> list[str]:
+        """Return the applications that have wanted to write too much since a monotonic moment."""
+        return sorted(name for name, tenant in self._tenants.items() if tenant.refused_at > since)
+
     async def serve(self, connection: socket.socket, address: str) -> None:
         """Serve a connection until it ends."""
         application = self._application_of(address)
