@@ -160,8 +160,8 @@ class Defragmenter:
 
         :param takes_lock: False for a full etcd, where nobody else can take it either
         """
-        if takes_lock:
-            lease = await own.lease_grant(WORK_SECONDS)
+        lease = await own.lease_grant(WORK_SECONDS) if takes_lock else 0
+        if lease:
             put = e.op_put(LOCK, holder_name("defragmentation", self.machine), lease)
             if not (await own.txn([e.if_mod(LOCK, 0)], [put])).succeeded:
                 return False
@@ -169,6 +169,6 @@ class Defragmenter:
             await client.call("/v3/maintenance/defragment", {})
             await client.confirm()
         log.info("%s is defragmented", url)
-        if takes_lock:
+        if lease:
             await own.lease_revoke(lease)
         return True

@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import ssl
 from collections.abc import Callable
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
+from typing import Protocol
 
 from ... import etcd as e
 from ...common.config import Config
@@ -20,7 +22,6 @@ from ...store.keys import Keys
 from ...store.model import Machine, encode_machine
 from ..host.systemd import Systemd
 from ..leader.alarms import Sender
-from ..tls import Certificates
 from .defragmentation import Defragmenter
 from .health import HealthCheck
 from .os_updates import OsUpdates
@@ -31,6 +32,13 @@ log = logging.getLogger(__name__)
 
 TELL_SECONDS, QUORUM_SECONDS = 60.0, 8.0
 TOLD_SECONDS = 150  # how long etcd keeps warnings that are not told again
+
+
+class Certificates(Protocol):
+    etcd: ssl.SSLContext | None
+
+    def renew(self) -> bool:
+        """Show the certificate of now in new connections; False if the authorities have changed."""
 
 
 class _ForReboot(Systemd):
