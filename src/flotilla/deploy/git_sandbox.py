@@ -12,7 +12,6 @@ from __future__ import annotations
 import json
 import os
 import site
-import subprocess
 import sys
 from collections.abc import Mapping
 from contextlib import closing, redirect_stdout
@@ -25,6 +24,7 @@ from ..common import protocol
 from ..common.layout import installed
 from ..compose.install import ComposeError, find_compose
 from ..messages.errors import CtlError, ForbiddenError, VersionError
+from ..runtime.socket_run import run_on_socket
 from .build import stream_build
 from .errors import ReleaseFailedError
 
@@ -83,13 +83,11 @@ def deploy_commit(session: Session, variables: Mapping[str, Any], folder: Path, 
     task = json.dumps({"variables": variables, "folder": str(folder), "commit": commit})
     sys.stdout.flush()
     # what it tells goes to the job's own journal
-    process = subprocess.run(words, input=task, stdout=subprocess.PIPE, text=True, check=False)
+    status, output = run_on_socket(words, task)
     try:
-        answer = json.loads(process.stdout)
+        answer = json.loads(output)
     except ValueError:
-        raise CtlError(
-            f"the unit that reads the compose files has ended with {process.returncode}: see the journal"
-        ) from None
+        raise CtlError(f"the unit that reads the compose files has ended with {status}: see the journal") from None
     if answer["kind"]:
         raise _RETRIED[answer["kind"]](answer["problem"])
     return str(answer["problem"])

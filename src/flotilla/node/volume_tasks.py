@@ -32,6 +32,7 @@ from ..messages.errors import CtlError, UsageError
 from ..messages.machine_requests import COPY_SECONDS
 from ..messages.volume_calls import ServedVolume, VolumeReport
 from ..messages.volumes import Marker, Volume, advise_on_loss, is_folder, size_text
+from ..runtime.socket_run import run_on_socket
 from . import pool, required_volumes
 from .programs import mesh_address, output, run
 from .storage import Storage, digest
@@ -120,9 +121,10 @@ def rsync(name: str, *arguments: str, allowed: Sequence[int] = (0,)) -> None:
         raise CtlError("lacks rsync: run site.yml")
     _unlink_shared(Path(arguments[-1]))
     # a unit that is stopped has succeeded for systemd, unless it is of this type
-    done = run(*_as_unit("receive", name), "--service-type=oneshot", "--wait", "--pipe", *_RSYNC, *arguments)
-    if done.returncode not in allowed:
-        said = next((line for line in done.stderr.splitlines() if line.strip()), f"it ended with {done.returncode}")
+    words = [*_as_unit("receive", name), "--service-type=oneshot", "--wait", "--pipe", *_RSYNC, *arguments]
+    status, errors = run_on_socket(words, merges_errors=True)
+    if status not in allowed:
+        said = next((line for line in errors.splitlines() if line.strip()), f"it ended with {status}")
         raise CtlError(f"cannot copy {name}: {said}")
 
 

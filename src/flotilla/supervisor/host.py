@@ -5,11 +5,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
+from contextlib import suppress
 from pathlib import Path
 
 from ..common.layout import RUNTIME
-from .network.system import run
+from ..runtime.child_process import start_child
+from .network.system import CommandError
 
 #: In memory: what the supervisor shares with the units of replicas, and keeps for its next start.
 STATE = Path(RUNTIME)
@@ -27,4 +30,18 @@ async def run_outside(*words: str, seconds: int = 60) -> str:
     options = ["--quiet", "--collect", "--pipe", f"--property=RuntimeMaxSec={seconds}", "--setenv=PATH"]
     # systemd would fill in variables, and look for the program in folders of its own
     command = ["env", *(word.replace("$", "$$") for word in words)]
-    return await run("systemd-run", *options, "--", *command, seconds=seconds + 10, name=Path(words[0]).name)
+    name, process = Path(words[0]).name, await start_child(["systemd-run", *options, "--", *command])
+    assert process.stdout is not None
+    assert process.stderr is not None
+    try:
+        async with asyncio.timeout(seconds + 10):
+            output, said, status = await asyncio.gather(process.stdout.read(), process.stderr.read(), process.wait())
+    except TimeoutError:
+        raise CommandError(f"{name} did not end within {seconds + 10} s") from None
+    finally:
+        if process.returncode is None:
+            with suppress(ProcessLookupError):  # it has ended just now
+                process.kill()
+    if status:
+        raise CommandError(f"{name} failed: {' '.join(said.decode(errors='replace').split())[:500]}")
+    return output.decode(errors="replace")

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from asyncio.subprocess import DEVNULL, PIPE
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import NamedTuple
 
 from ...common.layout import installed
 from ...messages import stream_calls as calls
+from ...runtime.child_process import start_child
 from ...runtime.link import Channel, pass_input, run_beside, send_output
 from ...runtime.tasks import cancel_and_wait
 
@@ -31,8 +31,7 @@ class Process(NamedTuple):
 @asynccontextmanager
 async def start_process(words: Sequence[str], has_input: bool = False) -> AsyncIterator[Process]:
     """Start a program, and kill it at the end of the block if it still runs. Raises OSError."""
-    stdin = PIPE if has_input else DEVNULL
-    process = await asyncio.create_subprocess_exec(*words, stdin=stdin, stdout=PIPE, stderr=PIPE, limit=calls.CHUNK * 2)
+    process = await start_child(words, has_input, limit=calls.CHUNK * 2)
     assert process.stdout is not None
     assert process.stderr is not None
     try:
@@ -43,7 +42,7 @@ async def start_process(words: Sequence[str], has_input: bool = False) -> AsyncI
                 process.kill()
         if process.stdin and not process.stdin.is_closing():
             process.stdin.transport.abort()
-        for pipe in (process.stdout, process.stderr):  # asyncio waits for ever while nobody reads them
+        for pipe in (process.stdout, process.stderr):  # each is closed when it has been read to its end
             while await pipe.read(calls.CHUNK):
                 pass
         await process.wait()

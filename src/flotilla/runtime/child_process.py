@@ -1,0 +1,48 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Starts a program whose standard streams are sockets.
+
+``systemd-run --pipe`` passes its streams through D-Bus, which Fedora's SELinux policy lets use a service's sockets, but
+not its pipes. ``socket_run`` is for programs that do not load asyncio.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from asyncio.subprocess import DEVNULL, STDOUT, Process
+from collections.abc import Sequence
+from contextlib import ExitStack
+
+
+async def start_child(
+    words: Sequence[str], has_input: bool = False, merges_errors: bool = False, limit: int = 2**16
+) -> Process:
+    """Return a started process, whose ``communicate`` must not be used. Raises OSError.
+
+    :param limit: of the buffers of its ``stdout`` and ``stderr``
+    """
+    loop, protocol = asyncio.get_running_loop(), asyncio.StreamReaderProtocol(asyncio.StreamReader())
+    # each of our ends closes itself once the other one is closed
+    with ExitStack() as their_ends:
+
+        async def open_output() -> tuple[asyncio.StreamReader, socket.socket]:
+            (ours, theirs), reader = socket.socketpair(), asyncio.StreamReader(limit)
+            their_ends.enter_context(theirs)
+            await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), ours)
+            return reader, theirs
+
+        async def open_input() -> tuple[asyncio.WriteTransport, socket.socket]:
+            ours, theirs = socket.socketpair()
+            their_ends.enter_context(theirs)
+            transport, _protocol = await loop.connect_write_pipe(lambda: protocol, ours)
+            return transport, theirs
+
+        to_input, stdin = await open_input() if has_input else (None, DEVNULL)
+        output, stdout = await open_output()
+        errors, stderr = (None, STDOUT) if merges_errors else await open_output()
+        process = await asyncio.create_subprocess_exec(*words, stdin=stdin, stdout=stdout, stderr=stderr)
+    process.stdin = asyncio.StreamWriter(to_input, protocol, None, loop) if to_input else None
+    process.stdout, process.stderr = output, errors
+    return process
