@@ -3,8 +3,11 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The release and the secrets in a backup, and whose backup a restore takes; machines only pretend to copy."""
 
+import getpass
+import io
 import json
 import re
+import sys
 import time
 from collections import Counter
 from dataclasses import replace
@@ -219,6 +222,19 @@ def test_a_new_cluster_reaches_an_sftp_target_with_the_keys_of_its_settings(save
     saved.ok("secret", "set", f"BACKUP_KEY={login['ssh_key']}")
     saved.ok("restore", "--yes")
     assert read_logins()[name_backup_file("shop")] == login
+
+
+def test_at_a_terminal_a_restore_asks_for_the_password_and_keeps_it_only_if_it_goes_on(saved, monkeypatch) -> None:
+    forget_cluster(saved)
+    terminal, prompts = io.StringIO("n\ny\n"), []
+    monkeypatch.setattr(terminal, "isatty", lambda: True, raising=False)
+    monkeypatch.setattr(sys, "stdin", terminal)
+    monkeypatch.setattr(getpass, "getpass", lambda prompt: prompts.append(prompt) or "first-backup_password")
+    assert ("Nothing was changed" in saved.refused("restore"), read_words(saved)) == (True, {})
+    saved.ok("restore")
+    assert (prompts, read_words(saved)) == (["BACKUP_PASSWORD: "] * 2, dict.fromkeys(NAMES, "first"))
+    saved.ok("up")
+    assert read_running_password(saved) == "first-db_password"
 
 
 def test_what_a_new_cluster_has_generated_gives_way_and_what_was_given_stays(saved: Shop) -> None:

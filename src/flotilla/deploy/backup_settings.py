@@ -6,7 +6,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection
+from collections.abc import Callable, Collection
+from dataclasses import replace
 
 from ..common import codec
 from ..compose.branches import list_uses
@@ -20,10 +21,13 @@ from .errors import RefusedError
 from .sources import Sources
 
 
-def read_backup_settings(sources: Sources, secrets: Collection[str]) -> BackupSettings | None:
+def read_backup_settings(
+    sources: Sources, secrets: Collection[str], ask: Callable[[str], str]
+) -> BackupSettings | None:
     """Return ``backup`` of the compose files; None if there are no files, or they lack it. Raises RefusedError.
 
     :param secrets: the names of those that the cluster has for the application
+    :param ask: returns the value of a variable that ``backup`` lacks, or ""
     """
     try:
         source, compose = sources.selection.open()
@@ -38,6 +42,8 @@ def read_backup_settings(sources: Sources, secrets: Collection[str]) -> BackupSe
     report = Report(config.source)
     backup: BackupSettings | None = read_settings(config.model, report).get("backup")
     lacking = sorted(missing & find_placeholders(json.dumps(codec.encode(backup)))) if backup else []
+    if answers := {name: value for name in lacking if (value := ask(name))}:
+        return read_backup_settings(replace(sources, variables={**sources.variables, **answers}), secrets, lambda _: "")
     hints = (
         f"backup needs the variable {name}: set it in the environment, or with 'flotilla secret set {name}'"
         for name in lacking

@@ -7,7 +7,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+import sys
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -21,11 +22,14 @@ from ...deploy.reachability import await_addresses
 from ...deploy.volumes import list_lost
 from ...messages.errors import CtlError, UsageError
 from ...messages.protection import VERIFY, VOLUME, Operation, OperationRequest
+from ...messages.secrets import SecretChange
 from ...messages.times import time_text
 from ...messages.volumes import BACKUP, STANDBY, VolumeStatus, advise_on_loss, size_text
 from ...plan.render.files import build_backup_file
 from ..fleetctl.times import parse_time
 from .context import Context, confirm
+from .releases import read_options
+from .secrets import read_hidden
 from .show import print_records
 
 
@@ -58,15 +62,23 @@ def _try_each(work: Callable[[str], object], subjects: Iterable[str]) -> None:
         raise CtlError("\n".join(errors))
 
 
-def _lend_settings(context: Context) -> str:
-    """For an application that is not deployed, store the backup settings of its compose file and return their name."""
+def _lend_settings(context: Context) -> tuple[str, dict[str, str]]:
+    """For an application that is not deployed, store the backup settings of its compose file.
+
+    Returns their name, and the variables for them that were asked for at the terminal.
+    """
+    typed: dict[str, str] = {}
+
+    def ask(name: str) -> str:
+        return typed.setdefault(name, read_hidden(name)) if sys.stdin.isatty() else ""
+
     if context.cluster.state(context.name).release.description:
-        return ""
-    if not (backup := read_backup_settings(context.sources, list_secret_names(context.cluster, context.name))):
-        return ""  # the cluster says what is missing
+        return "", {}
+    if not (backup := read_backup_settings(context.sources, list_secret_names(context.cluster, context.name), ask)):
+        return "", {}  # the cluster says what is missing
     file = replace(build_backup_file(context.name, backup), versioned=False)
     context.cluster.store_files(context.name, [file])
-    return file.name
+    return file.name, typed
 
 
 def backup_command(context: Context) -> int:
@@ -75,7 +87,7 @@ def backup_command(context: Context) -> int:
 
 
 def ls_command(context: Context) -> int:
-    listing = context.cluster.list_backups(context.name, _lend_settings(context))
+    listing = context.cluster.list_backups(context.name, _lend_settings(context)[0])
     if listing.warning:
         err(f"warning: backups may be missing from this list, as {listing.warning}")
     backups = listing.backups
@@ -107,13 +119,17 @@ def parse_until(text: str, now: datetime) -> int:
     return int((datetime.fromtimestamp(seconds) + timedelta(days=1)).timestamp()) - 1
 
 
-def _restore(context: Context, request: OperationRequest) -> None:
+def _restore(context: Context, request: OperationRequest, typed: Mapping[str, str]) -> None:
+    """Show the plan, and carry it out. ``typed`` become secrets, once they have opened the backups."""
     plan = data_operations.fetch_restore_plan(context.cluster, request)
     err("\n".join(plan.lines))
     if context.arguments.dry_run:
         out("Dry run: nothing was changed.")
         return
     confirm(context, "Restore?")
+    if typed:
+        operations.change_secrets(context.cluster, context.name, SecretChange(dict(typed)), read_options(context))
+        out(f"Set {', '.join(typed)} of {context.name}.")
     run_operation(context, request.pin(plan))
     if request.settings:
         out(f"{context.name} is not deployed: run 'flotilla up'.")
@@ -156,8 +172,9 @@ def restore_command(context: Context) -> int:
         raise UsageError("--lost takes whole applications: leave it out, or the names of volumes")
     machine = context.session.machine(given.machine).id if given.machine else ""
 
-    def restore(application: str, settings: str = "") -> None:
-        _restore(context, replace(asked, application=application, machine=machine, settings=settings))
+    def restore(application: str) -> None:
+        settings, typed = _lend_settings(context) if not given.lost and asked.origin in ("", BACKUP) else ("", {})
+        _restore(context, replace(asked, application=application, machine=machine, settings=settings), typed)
 
     statuses = context.cluster.take_inventory().volumes
     if given.lost:
@@ -165,7 +182,7 @@ def restore_command(context: Context) -> int:
         # a second run must not end well while what the first has restored does not answer
         started = _restore_lost(meant, restore) or _list_running(context)
     else:
-        restore(context.name, _lend_settings(context) if asked.origin in ("", BACKUP) else "")
+        restore(context.name)
         started = [context.name]
     if not given.dry_run:  # only now, as one application may need another
         _try_each(partial(try_addresses, context), started)

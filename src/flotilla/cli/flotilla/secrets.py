@@ -40,7 +40,7 @@ def parse_input(content: bytes) -> str:
     return value
 
 
-def _read_hidden(prompt: str) -> str:
+def read_hidden(prompt: str) -> str:
     """Return what is typed unseen, or else the value in the input."""
     if not sys.stdin.isatty():
         return parse_input(sys.stdin.buffer.read(_INPUT_MAX + 1))
@@ -99,7 +99,7 @@ def _read_change(context: Context) -> SecretChange:
         return SecretChange(values)
     if len(bare) > 1 and not sys.stdin.isatty():
         raise UsageError("the input is one value: give one name for it, and the others as NAME=VALUE")
-    return SecretChange({**values, **{name: _read_hidden(name) for name in bare}})
+    return SecretChange({**values, **{name: read_hidden(name) for name in bare}})
 
 
 def set_command(context: Context) -> int:
@@ -141,8 +141,8 @@ def rm_command(context: Context) -> int:
 
 
 def export_command(context: Context) -> int:
-    passphrase = _read_hidden("Passphrase for the export").rstrip("\r\n")
-    if sys.stdin.isatty() and passphrase != _read_hidden("Once more"):
+    passphrase = read_hidden("Passphrase for the export").rstrip("\r\n")
+    if sys.stdin.isatty() and passphrase != read_hidden("Once more"):
         raise CtlError("The two passphrases differ.")
     sys.stdout.write(context.cluster.export_secrets(context.name, passphrase))
     if names := [one.name for one in context.cluster.list_secrets(context.name) if one.is_outdated]:
