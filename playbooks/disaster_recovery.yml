@@ -2,6 +2,7 @@
 # Rebuilds a cluster of which all machines are lost, on new ones: docs/disaster-recovery.md.
 #   ansible-playbook -i INVENTORY flotilla.cluster.disaster_recovery -e etcd_restore_snapshot=FILE -e etcd_confirm=<etcd_token>
 # It needs the cluster's secrets (pki_directory), a snapshot of etcd, and the backups of the applications.
+# A second run with the same snapshot leaves etcd as it is, and restores only the volumes that are still lost.
 - name: Check the inventory
   ansible.builtin.import_playbook: plays/require_hosts.yml
   vars:
@@ -10,7 +11,7 @@
       fleet_group: "{{ fleet_group | default('machines') }}"
 
 - name: Check what is left of the cluster
-  hosts: "{{ fleet_group | default('machines') }}"
+  hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
   strategy: linear
   any_errors_fatal: true
@@ -20,15 +21,45 @@
         about: disaster_recovery
         given:
           here: "{{ '.' | realpath }}"
+      register: __recovery
       run_once: true
 
 - name: Set the new machines up
   ansible.builtin.import_playbook: site.yml
 
+- name: Find out what an earlier run has done
+  hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
+  gather_facts: false
+  strategy: linear
+  any_errors_fatal: true
+  tasks:
+    - name: Ask etcd which snapshot it was made from
+      flotilla.cluster.etcd_kv_info:
+        keys: [/flotilla/recovered]
+      module_defaults: &etcd
+        group/flotilla.cluster.etcd: "{{ __flotilla_plan.hosts[inventory_hostname].etcd_access.patient }}"
+      register: __recovered
+      run_once: true
+
 - name: Restore units, releases and secrets
   ansible.builtin.import_playbook: etcd_restore.yml
+  when: __recovery.sha256 not in __recovered.data.values()
   vars:
     __machines_are_new: true
+
+# Before the next play, after which services may write.
+- name: Keep a second run from restoring etcd again
+  hosts: "{{ etcd_group | default('etcd') }}"
+  gather_facts: false
+  strategy: linear
+  any_errors_fatal: true
+  tasks:
+    - name: Record the snapshot in etcd
+      flotilla.cluster.etcd_kv:
+        keys:
+          /flotilla/recovered: "{{ __recovery.sha256 }}"
+      module_defaults: *etcd
+      run_once: true
 
 - name: Give the new machines their users of the restored etcd
   ansible.builtin.import_playbook: site.yml
@@ -41,6 +72,24 @@
   tasks:
     - name: Wait until fleet has joined the restored etcd
       ansible.builtin.import_tasks: tasks/await_machine.yml
+
+    - name: List the access keys
+      ansible.builtin.command:
+        argv: ["{{ __flotilla_look.host.folders.commands }}/flotilla", access, ls, --format=json]
+      register: __access
+      changed_when: false
+      run_once: true
+
+    # The lost machines knew which keys were removed after the snapshot.
+    - name: Name the keys that the snapshot has brought back
+      ansible.builtin.debug:
+        msg: >-
+          WARNING: the access keys {{ __names | join(', ') }} are valid again. End with 'flotilla access rm NAME' those
+          that were removed after the snapshot.
+      vars:
+        __names: "{{ (__access.stdout | from_json)['keys'] | map(attribute='name') }}"
+      when: not ansible_check_mode and __names | length > 0
+      run_once: true
 
     - name: Restore the volumes of the lost machines from their backups
       ansible.builtin.command:

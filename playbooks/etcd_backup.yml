@@ -1,6 +1,6 @@
 ---
 # Saves a verified snapshot on the first host of the group that can be reached, in etcd_backup_directory, and keeps the newest
-# ones. That host may be the next one to be lost: keep a copy on the controller with etcd_backup_fetch_to.
+# ones. The controller gets a copy, in etcd_backup_fetch_to.
 - name: Check the inventory
   ansible.builtin.import_playbook: plays/require_hosts.yml
   vars:

@@ -71,6 +71,7 @@
               left_out: "{{ __flotilla_plan.left_out }}"
               warnings: "{{ __flotilla_plan.advice }}"
               inventories: "{{ ansible_inventory_sources }}"
+              here: "{{ '.' | realpath }}"
           register: __site_end
           run_once: true
 

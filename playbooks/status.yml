@@ -67,7 +67,7 @@
         argv:
           - sh
           - -c
-          - cat /proc/uptime; systemctl show --property=Id,NRestarts,ExecMainStartTimestampMonotonic '*.service'
+          - cat /proc/uptime; systemctl show --property=Id,ActiveState,NRestarts,ExecMainStartTimestampMonotonic '*.service'
       register: __status_restarts
       changed_when: false
       failed_when: false # the rest of the report is still of use
@@ -153,6 +153,7 @@
           reboots: "{{ __status_reboots }}"
           network: "{{ __status_network }}"
           advice: "{{ __flotilla_plan.advice }}"
+          here: "{{ '.' | realpath }}"
         refuse: false
       register: __status
       run_once: true

@@ -1,6 +1,6 @@
 ---
 # For hosts of fleet whose etcd was made anew, which they would not follow else. Units that it does not know stop: whoever
-# restores or recovers has confirmed that. With -e fleet_accept_registry=false all units run on, and fleet waits.
+# recovers has confirmed that, and a restore has named them. With -e fleet_accept_registry=false all units run on, and fleet waits.
 - name: accept_registry | Explain how to resume fleet
   ansible.builtin.debug:
     msg: >-

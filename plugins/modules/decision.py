@@ -27,10 +27,10 @@ options:
     description: What to decide about.
     type: str
     choices:
-      [cloud_config, demo, disaster_recovery, discovery, drain, etcd_backup, etcd_check, etcd_recover, etcd_replace,
-       etcd_restore, etcd_scale, etcd_token, etcd_upgrade, from_git, groups, netboot, packages, ports, quadlets,
-       reboot, requirements, reset, revocation, rotation, secret_encryption, secret_recovery, secret_rotation,
-       service_packages, site, status, untracked]
+      [cloud_config, demo, disaster_recovery, discovery, drain, etcd_backup, etcd_check, etcd_daily, etcd_recover,
+       etcd_replace, etcd_restore, etcd_scale, etcd_setback, etcd_token, etcd_upgrade, from_git, groups, netboot,
+       packages, ports, quadlets, reboot, requirements, reset, revocation, rotation, secret_encryption,
+       secret_recovery, secret_rotation, service_packages, site, status, untracked]
     required: true
   given:
     description: What the function has to know beside variables, by the names of its arguments.

@@ -77,7 +77,9 @@ class History:
 
     def restore_etcd(self) -> None:
         (snapshot,) = (self.shop.folder / "snapshots").rglob("*.snapshot")
-        self.lab.play("etcd_restore.yml", etcd_restore_snapshot=str(snapshot), etcd_confirm="flotilla")
+        self.lab.play(
+            "etcd_restore.yml", etcd_restore_snapshot=str(snapshot), etcd_confirm="flotilla", fleet_accept_registry=True
+        )
 
 
 def test_a_generated_history(shop: Shop, server: Server) -> None:

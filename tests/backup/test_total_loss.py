@@ -64,7 +64,8 @@ def test_one_playbook_brings_all_back_on_new_machines(lab: Lab, tmp_path: Path) 
         assert before.startswith("a secret\n1")
         Shop(lab, tmp_path / "cache", "cache").deploy({"db": {**IDLE, "volumes": ["data:/data"]}})
         project.flotilla("backup")
-        lab.play("etcd_backup.yml", etcd_backup_fetch_to=str(tmp_path / "snapshots"))
+        lab.on(lab.hosts[0], "sleep 1; systemctl start flotilla-etcd-snapshot.service")  # etcd commits a moment later
+        lab.play("site.yml", etcd_backup_fetch_to=str(tmp_path / "snapshots"))
         (snapshot,) = (
             one for one in (tmp_path / "snapshots").rglob("*") if one.is_file() and one.stat().st_size > 9999
         )
@@ -92,7 +93,8 @@ def test_one_playbook_brings_all_back_on_new_machines(lab: Lab, tmp_path: Path) 
         assert not lab.active("cache-db@1.service")
 
         lab.on(lab.hosts[0], "flotilla volume rm --yes cache_data")
-        lab.play("disaster_recovery.yml", **given, more=["--start-at-task=List the units"])
-        assert project.flotilla("exec", "-T", "notes", "cat", "/data/started") == notes
+        project.flotilla("exec", "-T", "notes", "sh", "-c", "echo since >>/data/started")
+        lab.play("disaster_recovery.yml", **given)
+        assert project.flotilla("exec", "-T", "notes", "cat", "/data/started") == f"{notes}since\n"
         assert project.flotilla(*show_key).strip() == key
         assert "up to date" in project.up()

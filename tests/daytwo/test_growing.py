@@ -128,7 +128,9 @@ def test_fleet_follows_a_snapshot_that_is_far_behind(lab: Lab) -> None:
     lab.on(HOSTS[0], r"printf '[Service]\nExecStart=/bin/sleep infinity\n[X-Fleet]\nGlobal=true\n' >nap.service")
     lab.on(HOSTS[0], f"for number in $(seq 100); do fleetctl metadata {HOSTS[0]} n=$number; done; fleetctl start nap")
     nap_is("active")
-    lab.play("etcd_restore.yml", etcd_restore_snapshot=str(snapshot), etcd_confirm="flotilla")
+    restore = {"etcd_restore_snapshot": str(snapshot), "etcd_confirm": "flotilla"}
+    assert "nap.service would stop" in words(lab.play("etcd_restore.yml", fails=True, **restore))
+    lab.play("etcd_restore.yml", fleet_accept_registry=True, **restore)
     nap_is("inactive")
     for host in HOSTS:
         lab.on(host, "fleetctl list-units")

@@ -105,7 +105,7 @@ def test_the_snapshot_that_is_kept_restores_a_cluster(lab: Lab) -> None:
     lab.play("etcd_backup.yml", etcd_backup_fetch_keep=0, **backup)
     assert len(list(copies.glob("[!.]*"))) == 3
     lab.play("etcd_backup.yml", etcd_backup_fetch_keep=1, **backup)
-    (newest,) = lab.on(HOSTS[0], "ls /var/backups/flotilla/etcd").split()
+    (newest,) = lab.on(HOSTS[0], "ls --ignore=daily /var/backups/flotilla/etcd").split()
     assert sorted(path.name for path in copies.glob("[!.]*")) == ["another-1.snapshot", newest]
     assert (copies / newest).stat().st_mode & 0o777 == 0o600
 

@@ -59,7 +59,7 @@ def _services() -> Iterator[tuple[str, list[dict[str, Any]]]]:
         hosts = dataclasses.replace(hosts, groups={"etcd": ["core-01"], "machines": ["core-02"]})
         member, machine = cluster.plan_cluster(hosts, planned.Memory(), ROLES).hosts.values()
         yield "pki", member.pki.services
-        yield "etcd", [member.etcd.service]
+        yield "etcd", [member.etcd.service, member.etcd.timer]
         yield "firewall", [member.firewall.service]
         yield "docker", machine.docker.services
         yield "network", machine.network.services

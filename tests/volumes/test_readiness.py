@@ -108,7 +108,9 @@ def test_volumes_are_found_after_etcd_has_gone_back(shop: Shop, lab: Lab) -> Non
         one.flotilla("volume", "move", "data")
         one.sh("db", "echo moved >/data/rows")
     (snapshot,) = (shop.folder / "snapshots").rglob("*.snapshot")
-    lab.play("etcd_restore.yml", etcd_restore_snapshot=str(snapshot), etcd_confirm="flotilla")
+    lab.play(
+        "etcd_restore.yml", etcd_restore_snapshot=str(snapshot), etcd_confirm="flotilla", fleet_accept_registry=True
+    )
     assert "later_data" in later.volumes()
     later.up()
     assert [one.sh("db", "cat /data/rows") for one in (shop, plain, later)] == ["moved"] * 3

@@ -232,6 +232,7 @@ def _services(host: Host, parts: _Parts, together: _Together | None) -> list[dic
         services.append({**parts.fleet.service, **({"wait": together.wait} if together else {})})
     if parts.fleet or (parts.member and parts.member.service != member.removed(host)):
         services += os_updates.services(host)
+    services += [parts.etcd.timer] if parts.etcd else []
     services += parts.pki.services if parts.pki else []
     # New rules were loaded in an earlier step. Here it is checked that they still are.
     if parts.firewall and parts.firewall.service != firewall.taken_away(host):

@@ -118,6 +118,14 @@ class Disk:
         """Whether a file is there."""
         return self._store.exists(os.path.join(self._folder, path))
 
+    def locate(self, path: str) -> str:
+        """Return the absolute path of a file, as modules take it."""
+        return os.path.abspath(os.path.join(self._folder, os.path.expanduser(path)))
+
+    def list_names(self, folder: str) -> list[str]:
+        """Return the names in a folder; [] if it is not there, or closed."""
+        return glob.glob("*", root_dir=self.locate(folder))
+
     def text(self, path: str) -> str:
         """Text of a file, decrypted if it is encrypted; "" when it is not there.
 

@@ -13,7 +13,7 @@ import typing as t
 from ...module_utils._common.etcd_versions import floor_warning, parse
 from ...module_utils._common.layout import BUNDLE
 from ...module_utils._etcd.local import UNFINISHED, parse_data_dir
-from . import etcd_first_boot, etcd_programs, etcd_start, etcd_values
+from . import etcd_daily, etcd_first_boot, etcd_programs, etcd_start, etcd_values
 from . import programs as of_layout
 from .hosts import Cluster, Controller, Host, address, in_url, listen_address
 from .settings import Etcd
@@ -74,6 +74,7 @@ class EtcdPlan:
         service anyhow
     :ivar certificates: files on the host that run out one day
     :ivar service: the service, as ``flotilla.cluster.host_service`` takes it
+    :ivar timer: likewise the timer of its daily snapshot
     """
 
     members: list[dict[str, str]]
@@ -102,6 +103,7 @@ class EtcdPlan:
     bootstrap_file: str
     unfinished_file: str
     service: dict[str, t.Any]
+    timer: dict[str, t.Any]
 
 
 def _data_problems(host: Host, data_dir: str) -> list[str]:
@@ -506,4 +508,5 @@ def plan_etcd(
             # why this version is not a good choice
             warnings=[text for text in [floor_warning(version) if version else ""] if text],
         ),
+        timer=etcd_daily.describe_timer(host, controller),
     )

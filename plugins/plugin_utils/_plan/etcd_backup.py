@@ -19,6 +19,7 @@ class EtcdBackupPlan(Writing):
 
     :ivar fetch_to: the folder on the controller that gets a copy, "" for none
     :ivar report: where the snapshot is afterwards, in words
+    :ivar path: of the snapshot on the host
     """
 
     writes: t.Sequence[Hide] = ()
@@ -26,6 +27,23 @@ class EtcdBackupPlan(Writing):
     name: str = ""
     fetch_to: str = ""
     report: str = ""
+    path: str = ""
+
+
+def locate_copies(host: Host, controller: Controller, here: str) -> str:
+    """Return the controller's folder for snapshots; "" for none, as by default in a checkout that keeps no file.
+
+    :arg here: the folder in which the command was called
+    """
+    if (given := host.values["etcd_backup_fetch_to"]) is not None:
+        return on_controller(given, here)
+    folder = controller.locate(os.path.join(host.values["pki_directory"], "snapshots"))
+    return folder if controller.takes_note(f"{folder}/.gitignore") else ""
+
+
+def hide_copies(folder: str) -> list[Hide]:
+    """Return what keeps the snapshots in that folder from git, as they hold secrets."""
+    return [Hide(folder, ("/*.snapshot", "/.*.part", "/.gitignore"))] if folder else []
 
 
 def plan_etcd_backup(
@@ -43,12 +61,10 @@ def plan_etcd_backup(
     if not reached:
         return EtcdBackupPlan([f"none of {', '.join(cluster.playing)} can be reached: see above for why"])
     occasion = f"before-{before}" if before else host.values["etcd_token"]
-    name, fetch_to = f"{occasion}-{time}.snapshot", on_controller(host.values["etcd_backup_fetch_to"], here)
-    saved = f"{os.path.join(host.values['etcd_backup_directory'], name)} on {reached[0]}"
+    name, fetch_to = f"{occasion}-{time}.snapshot", locate_copies(host, controller, here)
+    path = os.path.join(host.values["etcd_backup_directory"], name)
     copy = f"and {os.path.join(fetch_to, name)} on the controller"
     if not fetch_to:
         copy = "and nowhere else: set etcd_backup_fetch_to for a copy on the controller"
-    report = f"The snapshot {'would be' if cluster.check_mode else 'is'} {saved}, {copy}."
-    # A snapshot holds secrets, and the folder may be in a repository.
-    hidden = [Hide(fetch_to, ("/*.snapshot", "/.*.part", "/.gitignore"))] if fetch_to else []
-    return EtcdBackupPlan([], hidden, reached[0], name, fetch_to, report)
+    report = f"The snapshot {'would be' if cluster.check_mode else 'is'} {path} on {reached[0]}, {copy}."
+    return EtcdBackupPlan([], hide_copies(fetch_to), reached[0], name, fetch_to, report, path)

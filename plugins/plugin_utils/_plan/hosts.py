@@ -163,6 +163,12 @@ class Controller(t.Protocol):
     def exists(self, path: str) -> bool:
         """Whether a file is there."""
 
+    def locate(self, path: str) -> str:
+        """Return the absolute path of a file, as modules take it."""
+
+    def list_names(self, folder: str) -> list[str]:
+        """Return the names in a folder; [] if it is not there, or closed."""
+
     def text(self, path: str) -> str:
         """Text of a file, "" when it is not there."""
 

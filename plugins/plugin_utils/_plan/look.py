@@ -16,6 +16,7 @@ from ...module_utils._common.protocol import VERSION_FILE
 from ...module_utils._etcd.local import UNFINISHED
 from .. import _bundle
 from .etcd import BOOTSTRAP_FILE
+from .etcd_daily import locate_dailies
 from .etcd_programs import INSTALLER, ROOT
 from .firewall import RULES
 from .member import UNIT
@@ -74,6 +75,7 @@ def places(values: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
             "etcd_data": f"{data}/member",
             "etcd_log": f"{data}/member/wal",
             "etcd_unfinished": f"{data}/{UNFINISHED}",
+            "etcd_daily": f"{locate_dailies(values)}/newest",
             "etcd_bootstrap": BOOTSTRAP_FILE,
             "etcd_release": f"{ROOT}/current",
             "etcd_installer": INSTALLER,

@@ -17,7 +17,7 @@ import textwrap
 import typing as t
 
 from ...module_utils._common.etcd_versions import parse
-from . import fleetctl, network, steps
+from . import etcd_daily, fleetctl, network, steps
 from .groups import DEFAULTS
 from .hosts import Cluster, Controller, Host
 from .steps import Step
@@ -102,6 +102,7 @@ class Run:
     :ivar left_out: the roles that the tags have left out
     :ivar warnings: of the preflight, one sentence each
     :ivar client_settings: the file by which flotilla reaches the cluster from the controller; "" if there is none
+    :ivar has_new_snapshot: whether a member has a daily snapshot that the controller is to fetch
     """
 
     outlines: dict[str, Outline]
@@ -112,6 +113,7 @@ class Run:
     left_out: list[str]
     warnings: list[str]
     client_settings: str
+    has_new_snapshot: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -124,7 +126,8 @@ class SitePlan:
 
 
 def _remaining(run: Run, check_mode: bool) -> list[Step]:
-    due = {name: {*outline.finish, "summary"} for name, outline in run.outlines.items()}
+    of_all = {"snapshot", "summary"} if run.has_new_snapshot else {"summary"}
+    due = {name: {*outline.finish, *of_all} for name, outline in run.outlines.items()}
     for name, units in run.units.items():
         for unit in units:
             if unit.name == "etcd.service" and unit.restart_pending:
@@ -280,12 +283,14 @@ def plan_site(
     warnings: t.Sequence[str],
     inventories: t.Sequence[str],
     gathered: t.Mapping[str, t.Mapping[str, t.Any]],
+    here: str = "",
 ) -> SitePlan:
     """Read what the play has registered, and return the result of the function finish.
 
     :arg outlines: the fields of Outline, by host
     :arg taken: the fields of Step, for each step so far
     :arg gathered: by host, the results of host_service (__flotilla_services) and pki_authority (__pki_signed)
+    :arg here: the folder in which the command was called
     """
     done = [Step(**step) for step in taken]
     # Only hosts that took a step in this play count: the others may have a result from an earlier play.
@@ -302,6 +307,8 @@ def plan_site(
         left_out=list(left_out),
         warnings=list(warnings),
         client_settings=settings if controller.exists(settings) else "",
+        has_new_snapshot="etcd" not in left_out
+        and etcd_daily.plan_etcd_daily(host, cluster, controller, here).name != "",
     )
     options = [word for source in inventories for word in ("-i", source)]
     return finish(run, host, cluster, [*options, *access_options(controller.arguments())])

@@ -12,6 +12,8 @@ import errno
 import json
 import typing as t
 
+from . import etcd_daily
+from .etcd_backup import locate_copies
 from .hosts import Cluster, Controller, Host
 from .reboot import DRAINED, LOCK
 
@@ -34,6 +36,7 @@ class StatusPlan:
     :ivar hosts: with their machine in the fleet and docker
     :ivar units: with the machines on which they are
     :ivar links: a line for each machine, with its links to the others
+    :ivar snapshot: a sentence about the newest snapshot of etcd on the controller
     """
 
     problems: list[str]
@@ -43,6 +46,7 @@ class StatusPlan:
     units: list[dict[str, t.Any]]
     time: str
     links: list[str] = dataclasses.field(default_factory=list)
+    snapshot: str = ""
 
 
 def _failed(result: Record, what: str) -> list[str]:
@@ -50,19 +54,43 @@ def _failed(result: Record, what: str) -> list[str]:
     return [f"{what} does not answer: {result.get('msg', 'no reason given')}"] if result.get("failed") else []
 
 
-def looping_of(result: Record | None) -> list[str]:
-    """Services that end again and again; one that runs just now may be among them.
-
-    The output is that of ``/proc/uptime``, then that of ``systemctl show``.
-    """
+def _read_units(result: Record | None) -> tuple[float, list[dict[str, str]]]:
+    """Return a host's uptime and its services, from the output of ``/proc/uptime`` and then of ``systemctl show``."""
     uptime, _newline, text = str((result or {}).get("stdout") or "0").partition("\n")
+    blocks = text.split("\n\n")
+    units = [dict(line.split("=", 1) for line in block.splitlines() if "=" in line) for block in blocks]
+    return float(uptime.split()[0]), units
+
+
+def looping_of(result: Record | None) -> list[str]:
+    """Services that end again and again; one that runs just now may be among them."""
+    uptime, units = _read_units(result)
     names = []
-    for block in text.split("\n\n"):
-        unit = dict(line.split("=", 1) for line in block.splitlines() if "=" in line)
+    for unit in units:
         started = int(unit.get("ExecMainStartTimestampMonotonic") or 0) / 1e6
-        if int(unit.get("NRestarts") or 0) >= MANY_RESTARTS and float(uptime.split()[0]) - started < RECENT:
+        if int(unit.get("NRestarts") or 0) >= MANY_RESTARTS and uptime - started < RECENT:
             names.append(unit["Id"])
     return names
+
+
+def describe_snapshot(host: Host, controller: Controller, here: str, now: float) -> str:
+    """Return how old the newest snapshot of etcd on the controller is."""
+    folder = locate_copies(host, controller, here)
+    if not (name := etcd_daily.find_newest_copy(host, controller, folder)):
+        return "this controller has no snapshot: site.yml fetches the members' daily one, and etcd_backup.yml a new one"
+    saved = datetime.datetime.strptime(etcd_daily.read_time(host, name), etcd_daily.TIME_FORMAT)
+    hours = max(0, int(now - saved.replace(tzinfo=datetime.UTC).timestamp()) // 3600)
+    age = f"{hours // 24} days" if hours >= 48 else f"{hours} h"
+    return f"the newest snapshot on this controller is {age} old: {folder}/{name}"
+
+
+def _list_failed_snapshots(gathered: Record) -> list[str]:
+    return [
+        f"{name}: the daily snapshot of etcd has failed: look at journalctl -u {etcd_daily.SERVICE}"
+        for name, variables in gathered.items()
+        for unit in _read_units(variables.get("__status_restarts"))[1]
+        if (unit.get("Id"), unit.get("ActiveState")) == (etcd_daily.SERVICE, "failed")
+    ]
 
 
 def docker_of(result: Record | None, rules: Record | None = None) -> dict[str, t.Any]:
@@ -218,7 +246,7 @@ def _strangers(machines: t.Iterable[Record], known: t.Container[str], units: t.S
 def plan_status(
     first: Host,
     cluster: Cluster,
-    _controller: Controller,
+    controller: Controller,
     gathered: Record,
     etcd: Record,
     machines: Record,
@@ -229,6 +257,7 @@ def plan_status(
     advice: t.Sequence[str] = (),
     now: float | None = None,
     network: Record | None = None,
+    here: str = "",
 ) -> StatusPlan:
     """Put together what the tasks of the playbook have found.
 
@@ -242,6 +271,7 @@ def plan_status(
     :arg advice: of ``flotilla.cluster.cluster_plan``
     :arg now: seconds since the epoch
     :arg network: result of ``flotilla network --format=json``
+    :arg here: the folder in which the command was called
     """
     there = cluster.playing
     others = set(cluster.group(first.values["fleet_group"])) - set(gathered)
@@ -270,11 +300,13 @@ def plan_status(
                 for name in there
                 for text in (gathered[name].get("__status_member") or {}).get("findings") or []
             ),
+            *_list_failed_snapshots(gathered),
             *uneven(moves),
         ],
         members=list(etcd.get("members") or []),
         hosts=hosts,
         units=[unit_of(unit, names) for unit in units.get("units") or []],
         links=links,
+        snapshot=describe_snapshot(first, controller, here, moment),
         time=f"{datetime.datetime.fromtimestamp(moment, datetime.UTC):%Y-%m-%d %H:%M} UTC",
     )

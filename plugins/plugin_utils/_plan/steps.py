@@ -65,6 +65,7 @@ FINISH = (
     Step("network", "Wait for the network", "network", "wait"),
     Step("coreos", "Install CoreOS compatibility", "fleet", "coreos"),
     Step("coreos_absent", "Remove CoreOS compatibility", "fleet", "coreos_absent"),
+    Step("snapshot", "Fetch the newest daily snapshot of etcd", "etcd", "fetch_daily"),
     Step("summary", "Show the summary", "", "site_summary"),
 )
 

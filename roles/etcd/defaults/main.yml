@@ -110,15 +110,15 @@ etcd_password:
 # Seconds that a member may take to start and to answer.
 etcd_ready_timeout: 60
 
-# Folder for snapshots on the host that saves them, which is the first of the play that can be reached.
+# Folder for snapshots on members. Each saves one a day in its subfolder daily.
 etcd_backup_directory: /var/backups/flotilla/etcd
 
-# How many snapshots are kept there.
+# How many snapshots are kept there, and how many daily ones.
 etcd_backup_keep: 7
 
-# Folder on the controller that gets a copy of each snapshot. It has to exist. "" copies none, and snapshots are lost with
-# the one host that has them: set it for a cluster that matters.
-etcd_backup_fetch_to: ""
+# Folder on the controller that gets a copy of snapshots. Unset, it is snapshots in pki_directory, if a play may write
+# there. "" copies none.
+etcd_backup_fetch_to:
 
 # How many copies are kept there, 0 for all. Give each cluster a folder of its own.
 etcd_backup_fetch_keep: 30

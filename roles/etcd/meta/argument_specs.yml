@@ -175,19 +175,17 @@ argument_specs:
         type: int
         default: 60
       etcd_backup_directory:
-        description: Folder for snapshots on the host that saves them, which is the first of the play that can be reached.
+        description: Folder for snapshots on members. Each saves one a day in its subfolder daily.
         type: path
         default: /var/backups/flotilla/etcd
       etcd_backup_keep:
-        description: How many snapshots are kept there.
+        description: How many snapshots are kept there, and how many daily ones.
         type: int
         default: 7
       etcd_backup_fetch_to:
-        description: 'Folder on the controller that gets a copy of each snapshot. It is created if it is missing; a relative path
-          begins where ansible-playbook is called. "" copies none, and snapshots are lost with the one host that has them: set it
-          for a cluster that matters.'
+        description: 'Folder on the controller that gets a copy of snapshots; a relative path begins where ansible-playbook is
+          called. Unset, it is the folder snapshots in pki_directory, if a play may write there. "" copies none.'
         type: str
-        default: ''
       etcd_backup_fetch_keep:
         description: How many copies are kept there, 0 for all. Give each cluster a folder of its own.
         type: int

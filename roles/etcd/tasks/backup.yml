@@ -1,5 +1,5 @@
 ---
-# Entry point: a verified snapshot on one host of the play, older ones removed, and a copy on the controller if wanted.
+# Entry point: a verified snapshot on one host of the play, older ones removed, and a copy on the controller.
 - name: backup | Find the members
   ansible.builtin.include_tasks: read_inventory.yml
   when: __etcd_upgrading is not defined
@@ -38,52 +38,16 @@
 
     - name: backup | Save, and remove the oldest snapshots
       flotilla.cluster.etcd_snapshot:
-        path: "{{ etcd_backup_directory }}/{{ __etcd_backup.name }}"
+        path: "{{ __etcd_backup.path }}"
         keep: "{{ etcd_backup_keep }}"
         # the largest database takes its time
         timeout: "{{ etcd_backup_timeout }}"
-      register: __etcd_saved
 
     - name: backup | Keep a copy on the controller
+      ansible.builtin.import_tasks: copy_out.yml
       when:
         - __etcd_backup.fetch_to != ''
         - not ansible_check_mode
-      vars:
-        __etcd_partial: "{{ __etcd_backup.fetch_to }}/.{{ etcd_token }}.part"
-      block:
-        # A snapshot holds secrets. fetch makes a new file readable by all, but keeps the mode of one that exists.
-        - name: backup | Create a private file on the controller
-          ansible.builtin.command:
-            argv: [sh, -c, 'umask 077 && mkdir -p "${0%/*}" && rm -f "$0" && : > "$0"', "{{ __etcd_partial }}"]
-          changed_when: true
-          delegate_to: localhost
-          vars:
-            ansible_connection: flotilla.cluster.controller
-
-        - name: backup | Copy the snapshot to the controller
-          ansible.builtin.fetch:
-            src: "{{ __etcd_saved.path }}"
-            dest: "{{ __etcd_partial }}"
-            flat: true
-
-        - name: backup | Give the complete copy its name
-          ansible.builtin.command:
-            argv: [mv, "{{ __etcd_partial }}", "{{ __etcd_backup.fetch_to }}/{{ __etcd_backup.name }}"]
-          changed_when: true
-          delegate_to: localhost
-          vars:
-            ansible_connection: flotilla.cluster.controller
-
-        - name: backup | Verify the copy, and remove the oldest copies
-          flotilla.cluster.etcd_snapshot:
-            path: "{{ __etcd_backup.fetch_to }}/{{ __etcd_backup.name }}"
-            state: verified
-            keep: "{{ etcd_backup_fetch_keep | int or omit }}"
-            # the folder may hold more than this cluster's
-            keep_patterns: ["{{ etcd_token }}-*.snapshot", before-*.snapshot]
-          delegate_to: localhost
-          vars:
-            ansible_connection: flotilla.cluster.controller
 
     - name: backup | Show where the snapshot is
       ansible.builtin.debug:

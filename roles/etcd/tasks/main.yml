@@ -21,7 +21,7 @@
 
 - name: Configure and run the member
   flotilla.cluster.host_service:
-    services: ["{{ __etcd_plan.service }}"]
+    services: ["{{ __etcd_plan.service }}", "{{ __etcd_plan.timer }}"]
   register: __flotilla_services # noqa: var-naming[no-role-prefix] a play may run several roles' services in one task
 
 - name: Restart members one at a time
@@ -33,3 +33,7 @@
   when:
     - __etcd_plan.token_left
     - not ansible_check_mode
+
+- name: Fetch the newest daily snapshot
+  ansible.builtin.include_tasks: fetch_daily.yml
+  when: __etcd_joiner is not defined

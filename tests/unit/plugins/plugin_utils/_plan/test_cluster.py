@@ -23,6 +23,7 @@ from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memo
 
 ROLES = _variables.ROLES
 NETWORK = "flotilla-supervisor.service"
+SNAPSHOTS = "flotilla-etcd-snapshot.timer"
 ON_ALL_HOSTS = ["flotilla-certificates.timer", "flotilla-firewall.service"]
 
 
@@ -40,7 +41,7 @@ def test_a_new_cluster():
     hosts = decided(three())
     assert set(hosts) == {"core-01", "core-02", "core-03"}
     for name, plan in hosts.items():
-        assert names(plan) == [NETWORK, "etcd.service", "docker.service", "fleet.service", *ON_ALL_HOSTS]
+        assert names(plan) == [NETWORK, "etcd.service", "docker.service", "fleet.service", SNAPSHOTS, *ON_ALL_HOSTS]
         assert plan.prepare
         # certificates come with the services
         assert ("sign" in plan.due, "certificates" in plan.due) == (True, False)
@@ -86,7 +87,7 @@ def test_machines_may_take_turns_once_all_members_have_had_theirs(member, later)
 def test_each_host_gets_what_its_groups_say():
     hosts = dataclasses.replace(three(), groups={"etcd": ["core-01"], "machines": ["core-02", "core-03"]})
     found = decided(hosts)
-    assert names(found["core-01"]) == ["etcd.service", "flotilla-member.service", *ON_ALL_HOSTS]
+    assert names(found["core-01"]) == ["etcd.service", "flotilla-member.service", SNAPSHOTS, *ON_ALL_HOSTS]
     assert names(found["core-02"]) == [NETWORK, "docker.service", "fleet.service", *ON_ALL_HOSTS]
     # a machine that is no member reaches etcd as well
     assert found["core-02"].etcd_access.names == ["core-01"]

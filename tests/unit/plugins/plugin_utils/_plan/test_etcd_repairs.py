@@ -189,6 +189,12 @@ def test_git_ignores_the_copies_on_the_controller():
     assert backup().writes == []
 
 
+def test_the_controller_gets_a_copy_unasked():
+    plan = backup(fetch_to=None)
+    assert plan.fetch_to == plan.writes[0].folder
+    assert plan.fetch_to.endswith("/snapshots")
+
+
 def test_a_backup_is_refused_for_its_own_variables_only():
     gathered = {name: {"__etcd_reached": {"ping": "pong"}} for name in NAMES}
     variables = {"etcd_backup_keep": "many", "etcd_allow_even": "maybe"}

@@ -51,7 +51,8 @@ def planned(groups: dict[str, list[str]], *had: str, **variables: t.Any) -> rese
 def test_fleet_stops_first_and_all_goes_with_its_data():
     plan = planned({"etcd": ["core-01"], "machines": ["core-01"]}, pki_host_directory="/etc/ssl/private")
     assert [one["name"] for one in plan.first] == ["fleet.service"]
-    names = ["etcd.service", "docker.service", "flotilla-certificates.timer", "fleet.service"]
+    names = ["etcd.service", "docker.service", "flotilla-etcd-snapshot.timer", "flotilla-certificates.timer"]
+    names += ["fleet.service"]
     names += [f"flotilla-{name}.service" for name in ("discovery", "discovery-store", "netboot-dhcp", "netboot-http")]
     names += ["flotilla-firewall.service", "flotilla-reset.service"]
     assert [one["name"] for one in plan.services] == names

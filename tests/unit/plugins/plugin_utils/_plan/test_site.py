@@ -15,6 +15,7 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts impor
 
 NAMES = ["a", "b", "c"]
 VALUES = {"etcd_group": "etcd", "fleet_group": "machines", "pki_directory": "/srv/.pki/flotilla"}
+VALUES |= {"etcd_token": "flotilla", "etcd_backup_directory": "/backups", "etcd_backup_fetch_to": "/copies"}
 UNCHANGED = {"changed": False, "started": False, "restarted": False, "ready": True, "restart_pending": False}
 OUTLINE = site.Outline(member=True, etcd_release="", machine=True, finish=[], warnings=[])
 
@@ -30,9 +31,11 @@ def ended(
     arguments: str = "",
     has_settings: bool = True,
     sudo_password: bool = False,
+    daily: str = "",
 ) -> site.SitePlan:
     """End a run in which each playing host took the steps "due", and reported these differences from UNCHANGED."""
     facts = {"packages": {"etcd-server": "3.4.23-4+b4"}, "sudo_password": sudo_password}
+    facts["paths"] = {"etcd_daily": {"text": daily}}
     hosts = {name: Host(name, VALUES, facts) for name in NAMES}
     cluster = Cluster(hosts, {"etcd": members, "machines": NAMES}, playing, check_mode=check_mode)
     services = {name: {**UNCHANGED, **result} for name, result in (units or {}).items()}
@@ -44,7 +47,7 @@ def ended(
     return site.plan_site(
         hosts["a"],
         cluster,
-        mock.Mock(arguments=arguments.split, exists=lambda _path: has_settings),
+        mock.Mock(arguments=arguments.split, exists=lambda _path: has_settings, list_names=lambda _folder: []),
         outlines=dict.fromkeys(playing, dataclasses.asdict(outline)),
         taken=[dataclasses.asdict(step) for step in taken],
         left_out=left_out,
@@ -109,6 +112,13 @@ def test_what_the_services_leave_undone_comes_before_the_summary():
     assert list(remaining(plan).items()) == [("restart", NAMES), ("wait", NAMES)]
     assert "  - etcd.service restarted, one member at a time (a, b, c)" in plan.summary
     assert "Needs attention:" not in plan.summary
+
+
+def test_a_new_daily_snapshot_is_fetched_and_is_no_change():
+    name = "flotilla-20270101T000000Z.snapshot"
+    assert remaining(ended(daily=name)) == {"snapshot": NAMES}
+    assert "Changed: nothing" in ended(daily=name).summary
+    assert remaining(ended(daily=name, left_out=["etcd"])) == {}
 
 
 def test_a_network_that_has_changed_is_waited_for():

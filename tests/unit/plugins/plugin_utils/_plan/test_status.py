@@ -12,7 +12,8 @@ import json
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import status as report
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Host
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster
+from ansible_collections.flotilla.cluster.tests.unit.plugins import planned
 
 NOW = 1_800_000_000.0
 IDS = {"core-01": "f1" + "0" * 30, "core-02": "f2" + "0" * 30}
@@ -22,8 +23,8 @@ DOCKER = {"ServerVersion": "20.10.24", "Driver": "overlay2", "ContainersRunning"
 def cluster_status(hostvars, wanted, there, others=(), **given):
     """The report of a play for the hosts that are wanted, of which some are there."""
     cluster = Cluster({}, {"machines": [*wanted, *others]}, there)
-    first, gathered = Host(wanted[0], {"fleet_group": "machines"}), {name: hostvars[name] for name in wanted}
-    return dataclasses.asdict(report.plan_status(first, cluster, None, gathered, **given))
+    first, gathered = planned.host(), {name: hostvars[name] for name in wanted}
+    return dataclasses.asdict(report.plan_status(first, cluster, planned.Memory(), gathered, **given))
 
 
 def host(name, **docker):
@@ -74,6 +75,23 @@ def test_a_cluster_in_order(seen):
     assert status["members"] == [{"name": "core-01"}]
     assert status["hosts"][0]["docker"]["running"] == 2
     assert status["units"][0]["places"] == [{"host": "core-01", "sub": "running"}]
+
+
+def test_a_daily_snapshot_that_has_failed_needs_attention(seen):
+    shown = "100.0 1.0\nId=flotilla-etcd-snapshot.service\nActiveState=failed\n\nId=other.service\nActiveState=failed"
+    seen["hostvars"]["core-02"]["__status_restarts"] = {"stdout": shown}
+    (advice,) = cluster_status(**seen, now=NOW)["advice"]
+    assert advice.startswith("core-02: the daily snapshot of etcd has failed")
+
+
+@pytest.mark.parametrize(("time", "age"), [("20270115T030000Z", "5 h"), ("20270105T030000Z", "10 days")])
+def test_the_age_of_the_newest_snapshot_on_the_controller_is_told(tmp_path, time, age):
+    member = planned.host(etcd_backup_fetch_to=str(tmp_path))
+    (tmp_path / "another-20270115T070000Z.snapshot").touch()
+    assert report.describe_snapshot(member, planned.Memory(), "", NOW).startswith("this controller has no snapshot")
+    for name in (time, "20260101T000000Z"):
+        (tmp_path / f"flotilla-{name}.snapshot").touch()
+    assert f"is {age} old: {tmp_path}/flotilla-{time}" in report.describe_snapshot(member, planned.Memory(), "", NOW)
 
 
 def unreachable(seen):

@@ -73,7 +73,7 @@ def test_a_firewall_that_is_switched_off_is_not_needed():
     [
         ("bootstrap", []),
         ("pki", ["flotilla-certificates.timer"]),
-        ("etcd", ["etcd.service"]),
+        ("etcd", ["etcd.service", "flotilla-etcd-snapshot.timer"]),
         ("docker", ["docker.service"]),
         ("fleet", ["fleet.service"]),
         ("firewall", ["flotilla-firewall.service"]),
@@ -84,7 +84,7 @@ def test_on_a_running_cluster_each_role_runs_alone(selected, units):
     plan = only(selected, running())
     assert plan.problems == []
     assert [service["name"] for service in plan.hosts["core-01"].services] == units
-    assert [step.name for step in plan.steps] == ["services"] * len(units)
+    assert [step.name for step in plan.steps] == ["services"] * bool(units)
     # etcd's users belong to role fleet
     assert plan.users_later is (selected == "fleet")
     assert not any("etcd_auth" in service for service in plan.hosts["core-01"].services)
