@@ -236,11 +236,14 @@ test-engine-update: venv apt-lists base ## docker goes from 20.10 to 28 under an
 test-quadlets: venv apt-lists base ## what podman's generator makes of Quadlets, and a folder of them on three hosts
 	$(BIN)/pytest -rP tests/quadlets
 
-.PHONY: test-guide
+.PHONY: test-guide test-drill
 # Building the pinned etcd would take a fresh machine minutes.
-test-guide: export HOSTS_ETCD ?= distribution
+test-guide test-drill: export HOSTS_ETCD ?= distribution
 test-guide: venv apt-lists base ## the commands of docs/guide.md, by a user without root
-	$(BIN)/pytest -v tests/guide
+	$(BIN)/pytest -v tests/guide -k 'not drill'
+
+test-drill: venv apt-lists base ## the same, then the loss of all machines and the controller, and docs/disaster-recovery.md
+	$(BIN)/pytest -v tests/guide -k drill
 
 .PHONY: test-access
 test-access: venv apt-lists base ## a deployer with a key who tries to get root and the data of others, with docker and podman

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Runs docs/guide.md from its first block to its last, as a user without root.
+"""Runs docs/guide.md from its first block to its last, as a user without root. The drill goes on with a total loss.
 
 Only what needs the internet is replaced: addresses, DNS, the registry, the CA, the storage and the chat.
 """
@@ -26,12 +26,17 @@ import yaml
 from support import pebble
 from support.backup_server import serve_backups
 from support.commands import ROOT
-from support.lab import DISTRIBUTION_ETCD, Lab
+from support.lab import DISTRIBUTION_ETCD, Lab, unchanged
 from support.road import images
 from support.road.user import User, create_user
 from support.wait import wait
 
-BLOCKS = re.findall(r"^```(yaml|console)\n(.*?)^```$", (ROOT / "docs/guide.md").read_text(), re.MULTILINE | re.DOTALL)
+BLOCK = re.compile(r"^```(yaml|console)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+BLOCKS = BLOCK.findall((ROOT / "docs/guide.md").read_text())
+#: The commands of the first block of that page.
+RECOVERY = re.findall(r"(?m)^\$ (.*)", BLOCK.findall((ROOT / "docs/disaster-recovery.md").read_text())[0][1])
+#: What docs/install.md and the test have put into the reader's home, and what a new computer gets in the same way.
+INSTALLED = ("venv", ".passwd", ".group", ".ansible")
 HOST, PASSWORD, SECONDS = "shop.example", "what the reader types", 600
 #: The reader's own application, which counts its visitors in the database.
 SOURCES = {
@@ -131,23 +136,38 @@ class Reader:
             print(self._run(f"cd shop; {step['run']}", FLEETCTL_ACCESS_KEY=key))
             (self.user.home / "ssh").rename(self.user.home / ".ssh")
 
+    def run(self, line: str) -> str:
+        return self._run("\n".join([*self._shell, line]))
+
     def flotilla(self, words: str) -> str:
-        return self._run("\n".join([*self._shell, f"flotilla {words}"]))
+        return self.run(f"flotilla {words}")
+
+    def type(self, line: str) -> None:
+        """Run a command at a terminal, and answer its questions with what the reader has kept."""
+        answers = dict.fromkeys(("Vault password: ", "BACKUP_PASSWORD: ", "STORAGE_KEY: "), PASSWORD)
+        script = "\n".join([*self._shell, line])
+        print(line, self.user.converse("sh", "-ec", script, answers={**answers, "Restore? [y/N] ": "y"}), sep="\n")
 
 
-def prepare(lab: Lab, user: User, authority: pebble.Authority) -> None:
-    """Give the reader what the guide takes for granted: ssh to the machines, an application, and the internet."""
-    for name in (".ssh", "shop", "cluster/group_vars"):
+def prepare(lab: Lab, user: User) -> None:
+    """Give the reader an application, and a source of etcd."""
+    for name in ("shop", "cluster/group_vars"):
         (user.home / name).mkdir(mode=0o700, parents=True)
-    for name in ("id_ed25519", "known_hosts"):
-        shutil.copy(lab.ssh_config.with_name(name), user.home / ".ssh")
     for name, text in SOURCES.items():
         (user.home / "shop" / name).write_text(text)
     of_etcd = {name: value for name, value in lab.variables.items() if name.startswith("etcd_")} or DISTRIBUTION_ETCD
     if archive := of_etcd.get("etcd_release_url"):  # its folder may be closed to the user
-        of_etcd["etcd_release_url"] = shutil.copy(archive, user.home)
+        of_etcd["etcd_release_url"] = shutil.copy(archive, user.home / "venv")
     (user.home / "cluster/group_vars/all.json").write_text(json.dumps(of_etcd))
     user.own(user.home)
+
+
+def connect(lab: Lab, user: User, authority: pebble.Authority) -> None:
+    """Give the reader ssh to new machines, and those the internet."""
+    (user.home / ".ssh").mkdir(mode=0o700)
+    for name in ("id_ed25519", "known_hosts"):
+        shutil.copy(lab.ssh_config.with_name(name), user.home / ".ssh")
+    user.own(user.home / ".ssh")
     lab.on_all(
         "cat >/usr/local/share/ca-certificates/pebble.crt; update-ca-certificates", stdin=authority.trusted.read_text()
     )
@@ -155,15 +175,17 @@ def prepare(lab: Lab, user: User, authority: pebble.Authority) -> None:
     lab.on_all(f"echo {lab.addresses[0]} {HOST} >>/etc/hosts")
 
 
-def load_images(lab: Lab) -> None:
-    """Stand in for a registry, once the first machine has an engine."""
+def load_images(lab: Lab, host: str) -> None:
+    """Stand in for a registry, once a machine has an engine."""
     for name, changes in (("postgres:17", images.SERVERS["postgres:17"]), ("localhost/base:1", ("ENV PATH=/usr/bin",))):
         command = shlex.join(["docker", "import", *(f"--change={one}" for one in changes), "-", name])
         with images.pack_servers().open("rb") as archive:
-            subprocess.run([*lab.ssh(lab.hosts[0]), command], stdin=archive, check=True, timeout=SECONDS)
+            subprocess.run([*lab.ssh(host), command], stdin=archive, check=True, timeout=SECONDS)
 
 
-def test_the_guide_leads_to_an_application_that_survives_its_machine(tmp_path: Path) -> None:
+@contextmanager
+def follow_guide(tmp_path: Path) -> Iterator[Reader]:
+    """Yield the reader at the guide's end."""
     with (
         Lab(tmp_path, "guide", "guide-", packages="installed") as lab,
         create_user() as user,
@@ -171,7 +193,8 @@ def test_the_guide_leads_to_an_application_that_survives_its_machine(tmp_path: P
         serve_backups(lab, tmp_path / "backups") as backups,
         serve_hooks(lab.gateway) as (hooks, requested),
     ):
-        prepare(lab, user, authority)
+        prepare(lab, user)
+        connect(lab, user, authority)
         texts = {f"192.0.2.1{number}": address for number, address in enumerate(lab.addresses, 1)}
         texts |= {f"node-{number}": host for number, host in enumerate(lab.hosts, 1)}
         texts |= {"s3:https://storage.example/backups": backups.settings["target"]}
@@ -180,7 +203,7 @@ def test_the_guide_leads_to_an_application_that_survives_its_machine(tmp_path: P
         has_image = False
         for kind, block in BLOCKS:
             if "flotilla up" in block and not has_image:
-                load_images(lab)
+                load_images(lab, lab.hosts[0])
                 has_image = True
             reader.follow(kind, block)
             if "flotilla up" in block and "x-flotilla" in (user.home / "shop/compose.yaml").read_text():
@@ -189,13 +212,76 @@ def test_the_guide_leads_to_an_application_that_survives_its_machine(tmp_path: P
         assert {path.split("/")[1] for path in requested} == {"hooks", "ping"}
         assert json.loads(reader.flotilla("history --format=json"))[-1]["author"] == "ci"
         assert list((backups.folder / "shop/snapshots").iterdir())
+        yield reader
 
-        def inspect() -> dict[str, Any]:
-            return dict(json.loads(reader.flotilla("volume inspect shop_data"))[0])
 
-        wait("the standby", SECONDS, lambda: inspect()["standby"], pause=2)
-        before = inspect()
-        lab.kill(before["machine"])
-        reader.visits = 1  # those of the last minute may be lost, and the first ones must not
-        wait("a visit elsewhere", SECONDS, lambda: reader.visit(before["standby"]) is None, pause=2)
-        assert f"machine {before['machine']} is gone" in reader.flotilla("status || :")
+def lose_the_databases_machine(reader: Reader) -> None:
+    def inspect() -> dict[str, Any]:
+        return dict(json.loads(reader.flotilla("volume inspect shop_data"))[0])
+
+    wait("the standby", SECONDS, lambda: inspect()["standby"], pause=2)
+    before = inspect()
+    reader.lab.kill(before["machine"])
+    reader.visits = 1  # those of the last minute may be lost, and the first ones must not
+    wait("a visit elsewhere", SECONDS, lambda: reader.visit(before["standby"]) is None, pause=2)
+    assert f"machine {before['machine']} is gone" in reader.flotilla("status || :")
+
+
+def test_the_guide_leads_to_an_application_that_survives_its_machine(tmp_path: Path) -> None:
+    with follow_guide(tmp_path) as reader:
+        lose_the_databases_machine(reader)
+
+
+def spend_a_night(reader: Reader) -> None:
+    """Have the cluster do now what it does unasked each night, and run site.yml in the morning."""
+    reader.flotilla("backup")
+    reader.lab.on_all(
+        "systemctl is-active flotilla-etcd-snapshot.timer && systemctl start flotilla-etcd-snapshot.service"
+    )
+    assert unchanged(reader.run(RECOVERY[0]))
+    (copy,) = (reader.user.home / "cluster").rglob("*.snapshot")
+    assert copy.stat().st_mode & 0o777 == 0o600
+
+
+def lose_everything(reader: Reader, kept: Path) -> None:
+    """Replace all machines, and all that the reader has on the computer but for what is in git."""
+    lab, user = reader.lab, reader.user
+    commit = "git init -q && git add -A && git -c user.name=Ada -c user.email=ada@shop.example commit -qm All"
+    for name in ("cluster", "shop"):
+        user.run("sh", "-ec", f"cd {name}; {commit}")
+        shutil.copytree(user.home / name / ".git", kept / name / ".git")
+    lost, addresses = set(map(lab.machine_id, lab.hosts)), lab.addresses
+    lab.down()
+    for path in user.home.iterdir():
+        if path.name not in INSTALLED:
+            shutil.rmtree(path) if path.is_dir() else path.unlink()
+    lab.up()
+    assert (lost & set(map(lab.machine_id, lab.hosts)), lab.addresses) == (set(), addresses)
+    connect(lab, user, reader.authority)
+    for name in ("cluster", "shop"):
+        user.own(shutil.copytree(kept / name, user.home / name))
+        user.run("git", "-C", name, "checkout", ".")
+    assert not list((user.home / "cluster").rglob("*.snapshot"))
+
+
+def test_the_drill_three_commands_bring_it_back_after_a_total_loss(tmp_path: Path) -> None:
+    show = "exec -T web sh -c 'echo $DATABASE_URL; cat /www/cgi-bin/visit'"
+    with follow_guide(tmp_path) as reader:
+        lab, saved_visits, before = reader.lab, reader.visits, reader.flotilla(show)
+        assert re.search(r"postgres:\w{32,}@db.*# a new commit", before, re.DOTALL)
+        spend_a_night(reader)
+        lose_the_databases_machine(reader)
+        lose_everything(reader, tmp_path / "git")
+
+        set_up, restore, deploy = RECOVERY
+        reader.type(set_up)
+        for host in lab.hosts:
+            load_images(lab, host)
+        reader.type(restore)
+        reader.type(deploy)
+
+        reader.visits = saved_visits
+        wait("a visit", 120, lambda: reader.visit(lab.hosts[0]) is None, pause=1)
+        assert reader.flotilla(show) == before
+        assert "up to date" in reader.flotilla("up")
+        reader.flotilla("backup")

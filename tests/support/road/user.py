@@ -4,10 +4,13 @@
 """A person without root at this computer, who has installed the collection and its commands as docs/install.md says."""
 
 import contextlib
+import os
+import select
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterator
+import time
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -45,6 +48,30 @@ class User:
         said = f"{' '.join(words)} ended with {ended.returncode}:\n{ended.stdout[-6000:]}{ended.stderr[-6000:]}"
         assert (ended.returncode != 0) == fails, said
         return ended.stdout + ended.stderr if fails else ended.stdout
+
+    def converse(self, *words: str, answers: Mapping[str, str]) -> str:
+        """Run a command that must succeed at a terminal, and return what it shows. ``answers`` are by their prompts."""
+        (ours, theirs), deadline = os.openpty(), time.monotonic() + SECONDS / 3
+        command, shown = ["unshare", "--mount", "sh", "-ec", _LOG_IN, "sh", *words], b""
+        terminal = dict.fromkeys(("stdin", "stdout", "stderr"), theirs)
+        with subprocess.Popen(
+            command, cwd=self.home, env=self.environment, start_new_session=True, **terminal
+        ) as child:
+            # it does not wait for the end of the output: a shared connection of ssh may keep the terminal open
+            while (is_readable := select.select([ours], [], [], 0.2)[0]) or child.poll() is None:
+                if is_readable:
+                    shown += os.read(ours, 65536)
+                    for prompt, answer in answers.items():
+                        if shown.endswith(prompt.encode()):
+                            os.write(ours, f"{answer}\n".encode())
+                elif time.monotonic() > deadline:
+                    child.kill()
+        os.close(ours)
+        os.close(theirs)
+        assert child.returncode == 0, (
+            f"{' '.join(words)} ended with {child.returncode}:\n{shown[-9000:].decode(errors='replace')}"
+        )
+        return shown.decode()
 
     def own(self, path: Path) -> None:
         """Give the user a file or folder that the test has written."""
