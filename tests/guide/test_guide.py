@@ -36,7 +36,7 @@ BLOCKS = BLOCK.findall((ROOT / "docs/guide.md").read_text())
 #: The commands of the first block of that page.
 RECOVERY = re.findall(r"(?m)^\$ (.*)", BLOCK.findall((ROOT / "docs/disaster-recovery.md").read_text())[0][1])
 #: What docs/install.md and the test have put into the reader's home, and what a new computer gets in the same way.
-INSTALLED = ("venv", ".passwd", ".group", ".ansible")
+INSTALLED = ("venv", ".passwd", ".group", ".ansible", "collections")
 HOST, PASSWORD, SECONDS = "shop.example", "what the reader types", 600
 #: The reader's own application, which counts its visitors in the database.
 SOURCES = {
@@ -145,8 +145,8 @@ class Reader:
     def type(self, line: str) -> None:
         """Run a command at a terminal, and answer its questions with what the reader has kept."""
         answers = dict.fromkeys(("Vault password: ", "BACKUP_PASSWORD: ", "STORAGE_KEY: "), PASSWORD)
-        script = "\n".join([*self._shell, line])
-        print(line, self.user.converse("sh", "-ec", script, answers={**answers, "Restore? [y/N] ": "y"}), sep="\n")
+        answers |= {"Restore? [y/N] ": "y", "[y/N] ": "n"}
+        print(line, self.user.converse("sh", "-ec", "\n".join([*self._shell, line]), answers=answers), sep="\n")
 
 
 def prepare(lab: Lab, user: User) -> None:
@@ -252,7 +252,7 @@ def lose_everything(reader: Reader, kept: Path) -> None:
         shutil.copytree(user.home / name / ".git", kept / name / ".git")
     lost, addresses = set(map(lab.machine_id, lab.hosts)), lab.addresses
     lab.down()
-    for path in user.home.iterdir():
+    for path in [*user.home.iterdir(), *user.home.glob(".ansible/*")]:
         if path.name not in INSTALLED:
             shutil.rmtree(path) if path.is_dir() else path.unlink()
     lab.up()

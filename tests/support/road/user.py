@@ -61,9 +61,8 @@ class User:
             while (is_readable := select.select([ours], [], [], 0.2)[0]) or child.poll() is None:
                 if is_readable:
                     shown += os.read(ours, 65536)
-                    for prompt, answer in answers.items():
-                        if shown.endswith(prompt.encode()):
-                            os.write(ours, f"{answer}\n".encode())
+                    if prompt := next((prompt for prompt in answers if shown.endswith(prompt.encode())), ""):
+                        os.write(ours, f"{answers[prompt]}\n".encode())
                 elif time.monotonic() > deadline:
                     child.kill()
         os.close(ours)
