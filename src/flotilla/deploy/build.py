@@ -133,7 +133,7 @@ def stream_build(client: Client, build: Build, machine: ClusterMachine) -> None:
         _check_status(build, Stream(call, Target(machine=machine.id), context.fileno()).run(client, write_to(2)))
 
 
-def _run_confined(build: Build, grants: Sequence[str]) -> int:
+def _run_confined(build: Build, grants: Sequence[str], foreign_images: Sequence[str]) -> int:
     """Build from the archive on standard input as far as a deployer may, and return the status. Raises CtlError."""
     from .build_guard import close_metadata, copy_archive
 
@@ -143,7 +143,7 @@ def _run_confined(build: Build, grants: Sequence[str]) -> int:
         assert process.stdin is not None
         try:
             with suppress(BrokenPipeError):  # the script has said why it has ended
-                copy_archive(sys.stdin.buffer, process.stdin, build, grants)
+                copy_archive(sys.stdin.buffer, process.stdin, build, grants, foreign_images)
         except BaseException:
             os.killpg(process.pid, signal.SIGTERM)  # before tar sees the end of its input
             raise
@@ -165,7 +165,7 @@ def build_from_input(_session: Session, _arguments: list[str]) -> int:
         signal.signal(signal.SIGPIPE, signal.SIG_DFL)
         os.execvp("sh", _build_command(build))
     try:
-        return _run_confined(build, call.grants)
+        return _run_confined(build, call.grants, call.foreign_images)
     except ForbiddenError as error:
         print(error, file=sys.stderr)
         return BuildImage.REFUSED

@@ -19,8 +19,10 @@ from ..compose.context import FILES, SECRETS, name_dockerfile, name_folder
 from ..messages.errors import CtlError, ForbiddenError
 from ..messages.image_names import find_builder
 from ..plan.access.authorization import require_grants
-from ..plan.access.builds import list_dockerfile_needs
+from ..plan.access.builds import list_base_images, list_dockerfile_needs
+from ..plan.access.images import list_image_needs
 from ..plan.errors import DeniedError
+from ..runtime.registries import check_public
 from ..spec.deployment import Build
 
 _DOCKERFILE_MAX = 2**20
@@ -62,18 +64,21 @@ class _Paths:
         return kind in (tarfile.REGTYPE, tarfile.DIRTYPE, tarfile.SYMTYPE)
 
 
-def _check_dockerfile(text: bytes, build: Build, grants: Sequence[str]) -> None:
+def _check_dockerfile(text: bytes, build: Build, grants: Sequence[str], foreign_images: Sequence[str]) -> None:
     if len(text) > _DOCKERFILE_MAX:
         raise CtlError(f"the Dockerfile has more than {_DOCKERFILE_MAX} bytes: move its contents to files")
+    application, dockerfile = find_builder(build.name), text.decode(errors="replace")
     try:
-        require_grants(
-            find_builder(build.name), list_dockerfile_needs(text.decode(errors="replace"), build.options), grants
-        )
+        require_grants(application, list_dockerfile_needs(dockerfile, build.options), grants)
+        verdicts = check_public(list_base_images(dockerfile, build.options), foreign_images)
+        require_grants(application, list_image_needs([verdicts]), grants)
     except DeniedError as error:
         raise ForbiddenError(str(error)) from None
 
 
-def copy_archive(source: IO[bytes], target: IO[bytes], build: Build, grants: Sequence[str]) -> None:
+def copy_archive(
+    source: IO[bytes], target: IO[bytes], build: Build, grants: Sequence[str], foreign_images: Sequence[str] = ()
+) -> None:
     """Write a build's archive anew, so that tar reads just what was checked. Raises CtlError and OSError.
 
     After an error the copy has no end.
@@ -93,7 +98,7 @@ def copy_archive(source: IO[bytes], target: IO[bytes], build: Build, grants: Seq
                     continue
                 content = given.extractfile(member) if member.isreg() else None
                 if content and member.name == paths.dockerfile:
-                    _check_dockerfile(text := content.read(_DOCKERFILE_MAX + 1), build, grants)
+                    _check_dockerfile(text := content.read(_DOCKERFILE_MAX + 1), build, grants, foreign_images)
                     content = io.BytesIO(text)
                 member.type, member.size = (tarfile.REGTYPE, member.size) if content else (member.type, 0)
                 copy.addfile(member, content)

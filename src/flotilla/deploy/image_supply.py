@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from ..client.applications import Cluster
 from ..messages.image_names import format_kept_name, is_kept_name, kept_name
-from ..messages.machine_calls import FetchImages, InspectImages, PullImages
+from ..messages.machine_calls import FetchImages, InspectImages
 from ..messages.machine_requests import Image, ImageFetch, MachineReport, MachineRequest
 from ..messages.releases import ClusterState, ImagePin, image_label
 from ..spec.deployment import Build, Deployment
@@ -139,7 +139,9 @@ class ImageSupply:
         machines = self._rank_machines(name)[: images.LEAST_COPIES]
         with report_progress(self._note, lambda: "still pulling"):
             reports = self._cluster.ask(
-                MachineRequest.of(PullImages((name,)), InspectImages((name,)), machines=machines)
+                MachineRequest.of(
+                    images.make_pull([name], self._draft.services), InspectImages((name,)), machines=machines
+                )
             )
         # one machine that has it is enough: the other may be unable to reach the registry, and gets a copy then
         report = min(reports, key=lambda one: (bool(one.failure), bool(one.unreachable)))
@@ -148,8 +150,7 @@ class ImageSupply:
         if report.unreachable:
             raise RefusedError([f"{report.name} did not pull an image: {report.unreachable}"])
         if not is_optional:
-            hint = "correct its name, or if it is in no registry, give its service build, or load it with image_load"
-            raise RefusedError([f"{report.name} {report.failure}; {hint}"])
+            raise RefusedError([f"{report.name} {report.failure}; {images.advise_on_pull(report.failure)}"])
         self._note(f"{report.name} {report.failure}")
         return None
 

@@ -8,13 +8,14 @@ Machines are asked what they have under the tag. A registry is asked only if non
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from ..common.network import allowed_values
 from ..messages.image_names import format_kept_name, parse_repository
-from ..messages.machine_calls import InspectImages
+from ..messages.machine_calls import InspectImages, PullImages
 from ..messages.machine_requests import Image, MachineReport
 from ..messages.releases import ClusterMachine, ClusterState, ImagePin, StoredUnit
 from ..plan.network import socket_readers
@@ -31,7 +32,9 @@ def _digest(reference: str, images: Sequence[Image]) -> str:
     is_proven = "@" in reference or len({image.architecture for image in images}) > 1
     if not is_proven and all(image.invents_digests for image in images):
         return ""
-    own = (digest for digest in images[0].digests if parse_repository(digest) == parse_repository(reference))
+    own = [digest for digest in images[0].digests if parse_repository(digest) == parse_repository(reference)]
+    # podman lists that of one architecture beside the one that was asked for
+    own.sort(key=lambda digest: digest.partition("@")[2] != reference.partition("@")[2])
     return next((digest for digest in own if all(digest in image.digests for image in images)), "")
 
 
@@ -92,6 +95,26 @@ def with_config(pin: ImagePin, found: Iterable[Image], previous: ImagePin | None
     """
     image = next((one for one in found if is_pinned(one, pin) or not pin.ids), None) or previous
     return replace(pin, ports=image.ports, volumes=image.volumes) if image else pin
+
+
+def make_pull(names: Collection[str], services: Iterable[Service]) -> PullImages:
+    """Return the call that pulls images for the platforms that their services name."""
+    pulling = (service for service in services if service.image in names)
+    return PullImages(
+        tuple(names), {service.image: wanted for service in pulling if (wanted := service.config.platform)}
+    )
+
+
+def advise_on_pull(failure: str) -> str:
+    """Return the fix for a pull that has failed with this text."""
+    if re.search("toomanyrequests|too many requests|rate limit", failure, re.IGNORECASE):
+        return "wait, or give the machines a login with a higher limit: set docker_registries, and run site.yml"
+    if re.search("no matching manifest|no match for platform|no image found in", failure):
+        return "give its service a platform that the image has, or machines of that architecture"
+    return (
+        "correct its name; if it is private, give the machines a login (set docker_registries, and run site.yml); if it"
+        " is in no registry, give its service build, or load it with image_load"
+    )
 
 
 def found_on(reports: Iterable[MachineReport], reference: str) -> dict[str, Image]:

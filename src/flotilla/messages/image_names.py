@@ -14,6 +14,33 @@ import re
 _TAG, _DIGITS = ":flotilla-", 32
 # where podman names the registry of an image, docker says nothing
 _IMPLIED = re.compile(r"^docker\.io/(library/)?")
+HUB = "docker.io"
+_OF_HUB = ("index.docker.io", "registry-1.docker.io", "registry.hub.docker.com")
+
+
+def normalize_registry(host: str) -> str:
+    """Return the one spelling of a registry's host and port."""
+    host = host.lower().removesuffix(":443").replace(".:", ":").removesuffix(".")
+    return HUB if host in _OF_HUB else host
+
+
+def split_name(name: str) -> tuple[str, str, str]:
+    """Return the registry, the path there, and the digest or else the tag of an image, however it is spelt."""
+    first, slash, rest = (repository := parse_repository(name)).partition("/")
+    has_registry = slash and (re.search("[.:A-Z]", first) or first == "localhost")
+    registry, path = (normalize_registry(first), rest) if has_registry else (HUB, repository)
+    version = name.partition("@")[2] or name.rpartition("/")[2].partition(":")[2] or "latest"
+    return registry, f"library/{path}" if registry == HUB and "/" not in path else path, version
+
+
+def leads_to(name: str, other: str, is_podman: bool) -> bool:
+    """Return whether a name gives an image of the repository of ``other``.
+
+    podman takes a name without a registry for any image that it has whose name ends so.
+    """
+    given, known = split_name(name), split_name(other)
+    is_ending = f"/{known[1]}".endswith(f"/{parse_repository(name)}") and given[2] == known[2]
+    return given[:2] == known[:2] or (is_podman and is_ending and not name.startswith(f"{HUB}/"))
 
 
 def parse_repository(name: str) -> str:

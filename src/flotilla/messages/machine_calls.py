@@ -33,6 +33,7 @@ from .machine_requests import (
     MachineReports,
     MachineRequest,
 )
+from .verdict import Verdict
 
 _NOTHING: Mapping[str, Any] = MappingProxyType({})
 
@@ -77,12 +78,26 @@ class InspectImages(Call[Mapping[str, Image]]):
 
 @dataclass(frozen=True)
 class PullImages(Call[None]):
-    """Pull images from their registries."""
+    """Pull images from their registries, for the machine's own platform unless ``platforms`` has their names."""
 
     name = "pull-images"
     seconds = SLOW_SECONDS
 
     images: tuple[str, ...]
+    platforms: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class CheckPublicImages(Call[Mapping[str, Verdict]]):
+    """Return whether each repository of ``others`` is public that ``images`` lead to, and that a login may open."""
+
+    name = "check-public-images"
+    seconds = LOOK_SECONDS
+    empty = _NOTHING
+    blocking_faults = ()
+
+    images: tuple[str, ...]
+    others: tuple[str, ...]
 
 
 @dataclass(frozen=True)

@@ -86,7 +86,7 @@ class Image:
         """Return the image that ``docker image inspect`` describes, or ``GET /images/NAME/json`` of docker's API."""
         config, digests = known.get("Config") or {}, known.get("RepoDigests") or []
         config = {"Healthcheck": known.get("Healthcheck"), **config}  # podman's command shows it beside the others
-        # podman lists the digest of this architecture's manifest too; Digest is the one that was pulled
+        # podman lists the digests of an index and of this architecture's manifest; Digest may be either
         digests = sorted(digests, key=lambda digest: not digest.endswith(known.get("Digest") or "@"))
         content = [(known.get("RootFS") or {}).get("Layers"), *(config.get(key) or None for key in _SETTINGS)]
         return cls(

@@ -128,6 +128,7 @@ class BuildImage(StreamCall):
     :ivar options: of ``docker build``
     :ivar contexts: like ``secrets`` the names alone, in the order of the archive
     :ivar grants: for a deployer's build, those of its application; fleetd sets them, whatever the client has sent
+    :ivar foreign_images: those of other applications, which it may use only if they are public; fleetd sets them too
     """
 
     name = "build-image"
@@ -138,6 +139,7 @@ class BuildImage(StreamCall):
     contexts: tuple[str, ...] = ()
     secrets: tuple[str, ...] = ()
     grants: tuple[str, ...] | None = None
+    foreign_images: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

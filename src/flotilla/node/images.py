@@ -8,12 +8,13 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import takewhile
 from typing import Any
 
 from ..common.layout import installed
 from ..messages.errors import CtlError
-from ..messages.image_names import format_kept_name, is_kept_name, kept_name
+from ..messages.image_names import format_kept_name, is_kept_name, kept_name, parse_repository
 from ..messages.machine_requests import Image
 from .programs import output, reason, run
 
@@ -41,14 +42,29 @@ def note(name: str) -> None:
     run(NOTE_IMAGES, name)  # without the note the image is never removed, which only takes disk space
 
 
-def pull(name: str) -> Iterator[str]:
+def pull(name: str, platform: str = "") -> Iterator[str]:
     """Pull an image; yields the error, if any."""
     before = images([name])
-    done = run("docker", "pull", "--quiet", "--", name)
+    done = run("docker", "pull", "--quiet", *([f"--platform={platform}"] if platform else []), "--", name)
     if done.returncode:
         yield f"cannot pull {name}: {reason(done)}"
     elif (after := images([name])) != before:
         note(after[name].id)
+
+
+def _is_index(digest: str) -> bool:
+    done = run("docker", "manifest", "inspect", "--", digest)
+    return not done.returncode and bool(json.loads(done.stdout).get("manifests"))
+
+
+def put_index_first(name: str, image: Image) -> Image:
+    """Return a pulled image whose first digest is that of its index, by which every architecture finds its own.
+
+    podman lists the digest of this architecture's manifest too, and only the registry tells which is which.
+    """
+    own = [digest for digest in image.digests if parse_repository(digest) == parse_repository(name)]
+    index = next(filter(_is_index, own), "") if image.invents_digests and len(own) > 1 else ""
+    return replace(image, digests=tuple(sorted(image.digests, key=lambda digest: digest != index)))
 
 
 def inspect(name: str) -> dict[str, Any]:

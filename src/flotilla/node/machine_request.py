@@ -32,7 +32,7 @@ from ..messages.volumes import UNRECORDED, is_folder
 from . import supervisor
 from .databases import find_databases
 from .foreign_containers import describe_foreign
-from .images import images, pull
+from .images import images, pull, put_index_first
 from .programs import output, run
 from .storage import Storage, is_of_system
 
@@ -46,11 +46,13 @@ class Context:
 
     :ivar files: the texts of the cluster's files that the calls name
     :ivar errors: what could not be done, and does not keep later calls from being made
+    :ivar pulled: the images that a call has asked registries for
     """
 
     session: Session
     files: Mapping[str, str]
     errors: list[str] = field(default_factory=list)
+    pulled: Sequence[str] = ()
 
     @contextlib.contextmanager
     def collect_error(self) -> Iterator[None]:
@@ -247,12 +249,20 @@ def _work_on_data(context: Context, call: Call[Any]) -> object:
         return call.empty
 
 
-def _inspect_images(_context: Context, call: calls.InspectImages) -> dict[str, Image]:
-    return images(call.images)
+def _inspect_images(context: Context, call: calls.InspectImages) -> dict[str, Image]:
+    found = images(call.images)
+    return {name: put_index_first(name, image) if name in context.pulled else image for name, image in found.items()}
 
 
 def _pull_images(context: Context, call: calls.PullImages) -> None:
-    context.errors += [error for name in call.images for error in pull(name)]
+    context.errors += [error for name in call.images for error in pull(name, call.platforms.get(name, ""))]
+    context.pulled = call.images
+
+
+def _check_public_images(_context: Context, call: calls.CheckPublicImages) -> object:
+    from ..runtime.registries import check_public
+
+    return check_public(call.images, call.others)
 
 
 def _fetch_images(context: Context, call: calls.FetchImages) -> int:
@@ -290,6 +300,7 @@ def _deliver_image(context: Context, call: calls.DeliverImage) -> None:
 HANDLERS: Mapping[type[Call[Any]], Callable[[Context, Any], object]] = {
     calls.InspectImages: _inspect_images,
     calls.PullImages: _pull_images,
+    calls.CheckPublicImages: _check_public_images,
     calls.FetchImages: _fetch_images,
     calls.MeasureFetch: _measure_fetch,
     calls.ProvideImages: _provide_images,

@@ -16,9 +16,9 @@ from ...deploy.application import Application
 from ...deploy.apply import Options, Outcome, apply
 from ...deploy.build import stream_build
 from ...deploy.follow import Observer
-from ...deploy.images import found_on, is_pinned
+from ...deploy.images import advise_on_pull, found_on, is_pinned, make_pull
 from ...messages.errors import CtlError, UsageError
-from ...messages.machine_calls import InspectImages, PullImages
+from ...messages.machine_calls import InspectImages
 from ...messages.machine_requests import MachineRequest
 from ...messages.releases import MONITORING, ROLLED_BACK, Clone, ClusterState
 from ...messages.service_names import require_history, short_name
@@ -198,12 +198,13 @@ def scale_command(context: Context) -> int:
 
 def pull_command(context: Context) -> int:
     services, state = context.services(context.arguments.services), context.state
-    operations.described(state)
+    described = operations.described(state).services
     wanted = {unit.claims.image for unit in state.own_units if unit.service in services}
     tags = tuple(pin.reference for pin in state.release.images if pin.reference in wanted and not pin.built_from)
-    reports = context.cluster.ask(MachineRequest.of(PullImages(tags), InspectImages(tags))) if tags else []
+    reports = context.cluster.ask(MachineRequest.of(make_pull(tags, described), InspectImages(tags))) if tags else []
     if errors := [f"{one.name}: {error}" for one in reports for error in (*one.errors, one.unreachable) if error]:
-        raise CtlError("\n".join(errors))
+        advice = dict.fromkeys(advise_on_pull(error) for report in reports for error in report.errors)
+        raise CtlError("\n".join([*errors, *advice]))
     for pin in (pin for pin in state.release.images if pin.reference in tags):
         is_new = not all(is_pinned(image, pin) for image in found_on(reports, pin.reference).values())
         out(f"{pin.reference}: {'a new image is pulled; flotilla up deploys it' if is_new else 'up to date'}")

@@ -64,6 +64,7 @@ from .bodies import check_volume, decode_body, json_body, read_large_record, rec
 from .connections import CONNECTION
 from .guard import Guard, get_client, require_admin
 from .handlers import BODY_MAX
+from .image_access import ImageAccess, list_deployed, list_requested
 from .registry import Registry
 from .scope import MachineScope, confine_state
 
@@ -232,6 +233,10 @@ class Applications:
         else:
             require_admin(f"storing the file {file.name}")
 
+    async def read_image_access(self) -> ImageAccess:
+        """Return what judges the images that the client, a deployer, names."""
+        return ImageAccess(get_client(), await self.guard.access.read(), self.store, self.ask_machines)
+
     async def _read_rights(self) -> Rights:
         access = await self.guard.access.read()
         if get_client().role is Role.ADMIN:
@@ -247,6 +252,9 @@ class Applications:
             entry = CONNECTION.get().entry
             entry.action, entry.detail = _describe_request(wanted)
             with translate_errors():
+                if wanted.deploy and get_client().role is not Role.ADMIN:
+                    access = await self.read_image_access()
+                    await access.require({*list_deployed(wanted.deploy)}, request.match_info["name"])
                 yield replace(wanted, author=get_client().sign(wanted.author))
 
     async def _adds_protection(self, wanted: Deployment) -> bool:
@@ -331,6 +339,7 @@ class Applications:
         scope = await self._read_scope(wanted)
         if refused := next((f"{one.name} of {what}" for one in wanted.calls for what in scope.list_refused(one)), ""):
             require_admin(refused)
+        await (await self.read_image_access()).require({*list_requested(wanted)})
         return record_answer(MachineReports(tuple(map(scope.confine_report, await self.ask_machines(wanted)))))
 
     async def _read_scope(self, wanted: MachineRequest) -> MachineScope:

@@ -128,7 +128,7 @@ class WebSockets:
             require_access(target.application)
             return await self._find_replica(wanted, needs_spec=isinstance(call, calls.Run))
         if isinstance(call, calls.BuildImage):
-            call = replace(call, grants=await self._authorize_build(call))
+            call = await self._authorize_build(call)
         else:
             require_admin(f"the stream {call.name}")
         if isinstance(call, (calls.ExportVolume, calls.ImportVolume)):
@@ -138,14 +138,15 @@ class WebSockets:
                 return one.id, one.name or one.id[:8], MachineCall(wanted.name, codec.encode(call))
         raise CtlError(f"machine {quote(target.machine)} is not present: see 'flotilla status'")
 
-    async def _authorize_build(self, call: calls.BuildImage) -> tuple[str, ...] | None:
-        """Return the grants to which a machine has to keep a build; None for that of an administrator."""
+    async def _authorize_build(self, call: calls.BuildImage) -> calls.BuildImage:
+        """Return a build with what its machine has to keep it to, which is nothing for that of an administrator."""
         require_access(name := find_builder(call.tag))
         if get_client().role is Role.ADMIN:
-            return None
+            return replace(call, grants=None, foreign_images=())
         grants = (await self._applications.guard.access.read()).list_grants(name)
         require_grants(name, list_build_needs(call, name), grants)
-        return tuple(grants)
+        foreign = await (await self._applications.read_image_access()).list_foreign()
+        return replace(call, grants=tuple(grants), foreign_images=tuple(foreign))
 
     async def _find_replica(self, wanted: calls.StreamRequest, needs_spec: bool) -> tuple[str, str, MachineCall]:
         target, spec = wanted.target, ""

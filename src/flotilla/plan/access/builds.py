@@ -21,6 +21,8 @@ _REFERENCE = re.compile(r"[\w][\w.:/@-]*")
 _FRONTEND = re.compile(r"(docker\.io/)?docker/dockerfile(:[0-9.]+|:latest)?(@sha256:[0-9a-f]{64})?")
 _VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)(?::?-([\w.:/@-]*))?\})")
 _FLAGS = re.compile(r"(?:\s*--\S+)*")
+_IMAGE_CONTEXT = re.compile(r"--build-context=[^=]+=docker-image://(.*)")
+_READING = ("FROM", "COPY", "ADD", "RUN")
 _INSTRUCTION_MAX = 50_000
 
 
@@ -36,7 +38,7 @@ def _judge_option(option: str) -> Iterator[Need]:
     elif name == "--build-arg" and "=" in value:  # without a value it would take that of the machine
         is_of_builder = value.startswith("BUILDKIT_") and not value.startswith("BUILDKIT_INLINE_CACHE=")
         yield from [Need("build.syntax", f"build: args.{value.partition('=')[0]}")] * is_of_builder
-    elif name == "--build-context" and (match := re.fullmatch(r"[^=]+=docker-image://(.*)", value)):
+    elif match := _IMAGE_CONTEXT.fullmatch(option):
         yield from _judge_image(match[1], "build: additional_contexts")
     elif not _FREE_OPTION.fullmatch(option):
         raise DeniedError(f"Nothing was changed. Only an administrator may build with {option[:80]}: remove that")
@@ -91,29 +93,56 @@ def _expand(text: str, values: Mapping[str, Sequence[str]], depth: int = 4) -> I
 
 
 def _is_stage(name: str, text: str) -> bool:
+    """Return whether a name that looks like an id is that of a stage."""
+    return bool(re.fullmatch("[0-9a-f]+", name)) and _is_declared(name, text)
+
+
+def _is_declared(name: str, text: str) -> bool:
     """Return whether a name is that of a stage, which the Dockerfile declares before any use and here-document."""
-    if not re.fullmatch("[0-9a-f]+", name):  # any other is free as the name of an image too
+    if not re.fullmatch(r"[\w.-]+", name):
         return False
     lines = re.sub(r"(?m)^[ \t]*(#.*)?\r?\n", "", text.partition("<<")[0])
     before, found, after = re.sub(r"\\[ \t]*\r?\n", "", lines).partition(name)
     return bool(found and re.search(r"(?im)^FROM [^\n]* AS +\Z", before) and not after[:1].strip())
 
 
-def _judge_instruction(word: str, rest: str, values: Mapping[str, Sequence[str]], text: str) -> Iterator[Need]:
+def _split_flags(rest: str) -> tuple[str, list[str]]:
+    """Return the flags of an instruction without their quotes, and its other words."""
     given = match[0] if (match := _FLAGS.match(rest)) else ""
-    flags, words = re.sub(r"[\"'\\]", "", given), rest[len(given) :].split()
+    return re.sub(r"[\"'\\]", "", given), rest[len(given) :].split()
+
+
+def _list_images(word: str, rest: str, values: Mapping[str, Sequence[str]], text: str) -> list[str]:
+    """Return the names of the images that an instruction may use."""
+    flags, words = _split_flags(rest)
+    # a variable there may also be one of the base image
+    names = [name for name in re.findall(r"(?i)from=([^\s,]*)", flags) if not _is_stage(name, text)]
+    # a here-document may have Python or SQL
+    if word == "FROM" and words and words[1:2] != ["import"] and not re.fullmatch(r"[\w.]*[(),;][^$]*", words[0]):
+        names += () if _is_stage(words[0], text) else _expand(words[0].strip("\"'"), values)
+    return names
+
+
+def _judge_instruction(word: str, rest: str, values: Mapping[str, Sequence[str]], text: str) -> Iterator[Need]:
+    flags = _split_flags(rest)[0]
     place = f"Dockerfile: {word} {flags.strip()[:80]}".strip()
     if re.search(r"--(network=(?!none|default)|security|device)", flags):
         yield Need("build.network", place)
     if any(".." in one for one in _expand(flags, values)):  # a cache's id is part of a path
         yield Need("build.syntax", place)
-    # a variable there may also be one of the base image
-    names = [one for one in re.findall(r"(?i)from=([^\s,]*)", flags) if not _is_stage(one, text)]
-    # a here-document may have Python or SQL
-    if word == "FROM" and words and words[1:2] != ["import"] and not re.fullmatch(r"[\w.]*[(),;][^$]*", words[0]):
-        names += () if _is_stage(words[0], text) else _expand(words[0].strip("\"'"), values)
     # engines need three digits of an id, and stages have numbers
-    yield from (need for name in names if not re.fullmatch(r"\w{0,2}", name) for need in _judge_image(name, place))
+    names = (name for name in _list_images(word, rest, values, text) if not re.fullmatch(r"\w{0,2}", name))
+    yield from (need for name in names for need in _judge_image(name, place))
+
+
+def list_base_images(text: str, options: Sequence[str]) -> list[str]:
+    """Return the names of all images that a build may read. Raises DeniedError."""
+    text = text.removeprefix("\ufeff")
+    instructions = list(_list_instructions(text))
+    values = _list_values(instructions, options)
+    names = {name for word, rest in instructions if word in _READING for name in _list_images(word, rest, values, text)}
+    contexts = (match[1] for option in options if (match := _IMAGE_CONTEXT.fullmatch(option)))
+    return sorted({*contexts, *(name for name in names if not _is_declared(name, text))})
 
 
 def list_dockerfile_needs(text: str, options: Sequence[str]) -> Iterator[Need]:
@@ -126,5 +155,5 @@ def list_dockerfile_needs(text: str, options: Sequence[str]) -> Iterator[Need]:
         yield Need("build.syntax", "Dockerfile")
     instructions = list(_list_instructions(text))
     values = _list_values(instructions, options)
-    for word, rest in (one for one in instructions if one[0] in ("FROM", "COPY", "ADD", "RUN")):
+    for word, rest in (one for one in instructions if one[0] in _READING):
         yield from _judge_instruction(word, rest, values, text)
