@@ -209,3 +209,24 @@ def test_a_key_and_the_audit_log_outlive_a_machine(team: Team) -> None:
     assert [(one["who"], one["action"]) for one in entries[-2:]] == [("production", "exec"), ("production", "down")]
     team.lab.on(team.lab.hosts[1], "flotilla access rm production")
     assert "was removed" in team.flotilla("ls", fails=True)
+
+
+def test_an_image_of_another_application_needs_a_grant_once_a_login_may_give_it(team: Team) -> None:
+    """Its registry is away, so no machine can prove that it is public."""
+    repository, logins = "127.0.0.1:5999/bank/tool", "/root/.config/containers/auth.json"
+    team.lab.on_all(f"docker tag flotilla/busybox:1 {repository}:1")
+    tools = Project(team.lab, team.lab.folder / "tools", "tools")
+    tools.write({"compose.yaml": json.dumps({"services": {"tool": script(IDLE, image=f"{repository}:1")}})})
+    tools.up()
+    try:
+        team.describe(script(IDLE, image=f"{repository}:1"))
+        for host in team.lab.hosts:
+            login = json.dumps({"auths": {"127.0.0.1:5999": {"auth": "YTpi"}}})
+            team.lab.on(host, f"install -D /dev/stdin {logins}", stdin=login)
+        assert f"grant shop image={repository}" in team.flotilla("up", "--dry-run", fails=True)
+        team.write({"Dockerfile": f"FROM {repository}:1"})
+        team.describe({"build": "."})
+        assert f"grant shop image={repository}" in team.flotilla("build", fails=True)
+    finally:
+        team.lab.on_all(f"rm -f {logins}")
+        tools.flotilla("down", "--yes")

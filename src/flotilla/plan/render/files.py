@@ -126,11 +126,13 @@ def read_backup_file(application: str, text: str) -> BackupSettings:
     """
     content = json.loads(text)
     variables, location = dict(content["environment"]), str(content["location"])
+    login = dict(content.get("login", {}))
     settings = BackupSettings(
         target=location.removesuffix(f"/{application}"),
         password=variables.pop("RESTIC_PASSWORD"),
         environment=variables,
-        **{name: str(content["login"][name]) for name in ("ssh_key", "host_key") if "login" in content},
+        ssh_key=str(login.get("ssh_key", "")),
+        host_key=str(login.get("host_key", "")),
     )
     if json.loads(build_backup_file(application, settings).content) != content:
         raise ValueError(f"these are no backup settings of {application}")
