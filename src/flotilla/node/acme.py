@@ -37,12 +37,16 @@ from ..messages.lego_version import OTHER_LEGO
 from ..runtime.certificate import read_certificate
 from ..runtime.sd_notify import notify
 from . import lego
+from .acme_account import provide_key
+from .acme_advice import find_advised_time
 from .acme_responder import CHALLENGES, answer_challenges
 from .programs import mesh_address, warn, without_secrets
 
 REACHED = 30.0  # seconds in which all proxies have heard where this answers
 LOOK = 3600.0  # seconds between two tries, and that are slept at most, as the clock may be set meanwhile
 COMMAND_TIMEOUT = 300.0
+#: Seconds for which a new certificate stays, whatever the authority advises: it issues few for a host in a week.
+YOUNGEST = 12 * 3600.0
 #: Let's Encrypt follows so many redirects, to these schemes and ports.
 REDIRECTS, PORTS = 10, {"http": 80, "https": 443}
 LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory"
@@ -204,6 +208,14 @@ class Issuer:
                 for host, problem in problems.items()
             }
 
+    def schedule(self, certificate: Certificate) -> float:
+        """Return when to renew a certificate: by its age, or sooner if the authority asks for that."""
+        if certificate.since is None or (by_age := renewal(certificate)) <= time.time():
+            return 0.0
+        trusted = self._session.options.text("authority")
+        advised = find_advised_time(Path(certificate.name), _directory(self._session), trusted, self._directory)
+        return min(by_age, max(advised, certificate.since.timestamp() + YOUNGEST))
+
     def _challenge(self) -> list[str]:
         """Return lego's options for how it proves that a host is ours."""
         options = self._session.options
@@ -216,7 +228,8 @@ class Issuer:
         options = self._session.options
         try:
             program = lego.program(options.text("lego-url"), options.text("lego-sha256"))
-        except CtlError as error:
+            provide_key(self._directory, _directory(self._session), options.text("email"))
+        except (CtlError, OSError) as error:
             return Certificate(host, problem=f"no certificate for {host}: {error}")
         words = [program, "--accept-tos", f"--email={options.text('email')}", f"--path={self._directory}", "--pem"]
         words += [f"--server={_directory(self._session)}"]
@@ -262,15 +275,16 @@ def acme(session: Session, arguments: list[str]) -> int:
         if problems := [certificates[host].problem for host in missing if certificates[host].problem]:
             raise CtlError("\n".join(problems))
     notify("READY=1")
-    due = {host: renewal(certificate) for host, certificate in certificates.items()}
-    failing: dict[str, str] = {}
     while True:
+        due = {host: issuer.schedule(certificate) for host, certificate in certificates.items()}
+        failing: dict[str, str] = {}
         for host, certificate in issuer.obtain([host for host, at in due.items() if at <= time.time()]).items():
-            due[host], failing[host] = renewal(certificate), certificate.problem
             if certificate.problem:
-                due[host] = time.time() + LOOK
+                due[host], failing[host] = time.time() + LOOK, certificate.problem
                 tell(f"{certificate.problem} (trying again in an hour)")
-        warn(f"the certificate of {host} is not renewed: {problem}" for host, problem in failing.items() if problem)
+            else:
+                due[host], certificates[host] = renewal(certificate), certificate
+        warn(f"the certificate of {host} is not renewed: {problem}" for host, problem in failing.items())
         rest = min(max(min(due.values()) - time.time(), 0), LOOK)
         if session.options.on("idle-in-shell"):
             sys.stdout.flush()

@@ -14,7 +14,6 @@ from __future__ import annotations
 import base64
 import binascii
 import contextlib
-import hashlib
 import hmac
 import json
 import os
@@ -25,9 +24,9 @@ from pathlib import Path
 
 from .. import etcd as e
 from ..common.unit.records import FILE_MAX, FILES
+from .file_key import KEY, derive_key, to_key
 from .keys import Keys
 
-KEY = Path("/etc/fleet/files.key")
 _PART = r"[A-Za-z0-9][A-Za-z0-9_.-]{0,127}"
 _VERSION = r"@[0-9a-f]{16}"
 _NAME = re.compile(rf"{_PART}/{_PART}(?:{_VERSION})?")
@@ -107,7 +106,7 @@ class Cipher:
             secrets = [self._path.read_bytes().strip(), *(others.read_bytes().split() if others.exists() else ())]
         except OSError as exc:
             raise FileError(f"cannot read the key for files, {exc.filename} ({exc.strerror}): run site.yml") from None
-        return [hashlib.sha256(b"files of units\0" + secret).digest() for secret in secrets]
+        return [to_key(secret) for secret in secrets]
 
     def versioned(self, file: File) -> File:
         """The same file under a name that stands for its content and mode."""
@@ -116,7 +115,7 @@ class Cipher:
 
     def derive_key(self, purpose: str) -> str:
         """Return a key for another purpose, which is the same on all machines and tells nothing of this one."""
-        return hmac.new(self._keys()[0], f"\0{purpose}".encode(), "sha256").hexdigest()
+        return derive_key(self._keys()[0], purpose)
 
     def seal(self, file: File) -> str:
         """What etcd gets. The name and mode are part of it: nobody can pass it off as another file."""
