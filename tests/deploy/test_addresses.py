@@ -18,7 +18,15 @@ from flotilla.messages.connections import AddressReport, Attempt, Firewall, Resu
 from flotilla.messages.errors import UnreachableError
 from flotilla.messages.machine_calls import Connect, IdentifyFirewall
 from flotilla.messages.machine_requests import MachineReport, MachineRequest
-from flotilla.messages.releases import Application, ClusterMachine, ClusterState, Release, ReleaseStatus
+from flotilla.messages.releases import (
+    Application,
+    ClusterMachine,
+    ClusterState,
+    Release,
+    ReleaseStatus,
+    Replica,
+    StoredUnit,
+)
 
 PORT = Route("ports", 81, "web", "web", 8000, mode="tcp", is_forwarded=True)
 SITE = Route("sites", 80, "web", "web", 8000, host="shop.example")
@@ -194,3 +202,16 @@ def test_a_cluster_that_cannot_be_asked_fails_no_deployment() -> None:
         raise UnreachableError("it has gone")
 
     assert Machines(fail).judge(SITE).message.endswith("unconfirmed: m2 could not be asked to try it")
+
+
+def test_a_port_of_the_engine_is_tried_where_its_service_runs() -> None:
+    web = {"name": "web", "image": "web", "ports": ["8080:80", "81/tcp"]}
+    job = {"name": "job", "image": "web", "ports": ["8082:80"], "once": True}
+    unit = StoredUnit("web@1.service", "launched", application="shop", service="web", replicas=(Replica("m3"),))
+    machines = Machines(lambda _attempt: Result(0, c.TIMED_OUT))
+    (report,) = try_addresses(machines, service_plan([web, job]).plan.release, replace(make_state(), units=(unit,)))
+    assert [(attempt.machine, attempt.address, attempt.port) for attempt in machines.attempts] == [
+        ("m1", "192.0.2.3", 8080)
+    ]
+    assert (report.url, report.answers) == ("192.0.2.3:8080", False)
+    assert report.advice == ("ufw on m3 is in the way of TCP port 8080. To open it, run there: ufw allow 8080/tcp",)

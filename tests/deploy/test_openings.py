@@ -6,6 +6,7 @@
 import pytest
 from support.planning import after, service_plan
 
+from flotilla.common.network import MachinePort
 from flotilla.plan import openings
 
 WEB = {"name": "web", "image": "x", "announce": [80]}
@@ -72,6 +73,44 @@ def test_routes_that_run_so_already_get_a_warning_and_no_further_opening(listen,
     assert sum("deployed so already" in warning for warning in again.warnings) == 1
     (error,) = plan(*listen, further, **running).errors
     assert further["host"] in error
+
+
+def test_an_opening_stays_the_same_one_when_its_proxy_is_renamed(monkeypatch):
+    with monkeypatch.context() as earlier_version:
+        earlier_version.setattr(openings, "judge_routes", lambda *_: openings.Openings([], []))
+        running = after(plan(SITE | ADMIN | LOGIN, WWW, {"host": "a.example", "service": "other", **LOGIN}))
+    again = plan(
+        SITE | ADMIN | LOGIN, WWW, {"host": "a.example", "service": "other", **LOGIN}, front={"name": "door"}, **running
+    )
+    assert again.errors == []
+    assert sum("deployed so already" in warning for warning in again.warnings) == 2
+
+
+def publish(files, ports, earlier=None):
+    """Return the result for a global service with these ports, and those for which the firewall decides."""
+    cluster = {"current": earlier.planned.plan.release, **after(earlier.planned)} if earlier else {}
+    result = files.read(f"services: {{web: {{image: x, deploy: {{mode: global}}, ports: {ports}}}}}", **cluster)
+    return result, set(result.planned.network.services[0].firewalled)
+
+
+def test_the_firewall_decides_for_the_ports_of_the_engine(files):
+    ports = ["8080:80", "5432", "9000-9002:53/udp", "127.0.0.1:8081:81"]
+    first, firewalled = publish(files, ports)
+    assert firewalled == {MachinePort("tcp", 80, 8080), MachinePort("tcp", 5432), MachinePort("udp", 53)}
+    again, still = publish(files, ports, first)
+    assert (still, again.planned.plan.changes) == (firewalled, ())
+    assert not any("stays open" in warning for warning in (*first.warnings, *again.warnings))
+
+
+def test_a_port_that_runs_past_the_firewall_stays_open_with_a_warning(files, monkeypatch):
+    with monkeypatch.context() as earlier_version:
+        earlier_version.setattr(openings, "list_firewalled_ports", lambda *_: ())
+        first, _firewalled = publish(files, ["8080:80"])
+    second, firewalled = publish(files, ["8080:80", "8081:81"], first)
+    assert firewalled == {MachinePort("tcp", 81, 8081)}
+    assert sum("stays open to everybody at 8080:80, whatever" in warning for warning in second.warnings) == 1
+    assert publish(files, ["8080:80", "8081:81"], second)[1] == firewalled
+    assert publish(files, ["8082:80"], second)[1] == {MachinePort("tcp", 80, 8082)}
 
 
 @pytest.fixture

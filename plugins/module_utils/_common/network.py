@@ -166,6 +166,26 @@ class DrainReport:
 
 
 @dataclass(frozen=True)
+class MachinePort:
+    """Ports of a container that the engine publishes on its own machine.
+
+    :ivar port: the machine's first one; 0 if the engine chooses it
+    :ivar address: to listen at; "" for all
+    :ivar count: how many consecutive ports there are, from ``port`` and ``target`` on
+    """
+
+    protocol: str
+    target: int
+    port: int = 0
+    address: str = ""
+    count: int = 1
+
+    @property
+    def targets(self) -> range:
+        return range(self.target, self.target + self.count)
+
+
+@dataclass(frozen=True)
 class NetworkService:
     """What the network knows of a service.
 
@@ -182,6 +202,7 @@ class NetworkService:
     :ivar is_single: whether it has one replica, which calls others from the service's address
     :ivar dnsrr: whether its names resolve to the addresses of its replicas, in place of the service's
     :ivar drain_timeout: seconds for which a replica that is to stop may finish its requests
+    :ivar firewalled: those of its machines' ports for which their firewalls decide; the engine opens any other to all
     """
 
     name: str
@@ -199,6 +220,7 @@ class NetworkService:
     is_single: bool = False
     dnsrr: bool = False
     drain_timeout: int = DRAIN_SECONDS
+    firewalled: tuple[MachinePort, ...] = ()
 
 
 @dataclass(frozen=True)

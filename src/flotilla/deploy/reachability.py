@@ -41,7 +41,7 @@ def identify_firewalls(cluster: Cluster, machines: Iterable[str]) -> dict[str, F
 
 def _try(cluster: Cluster, release: Release, state: ClusterState) -> AddressTrial:
     release = replace(release, undo_network=state.own_network)
-    trial, results = AddressTrial(release, state.machines, state.application.base[0]), {}
+    trial, results = AddressTrial(release, state.machines, state.application.base[0], state.own_units), {}
     with suppress(CtlError):  # the release is up all the same, and each report says that nothing was tried
         results = connect(cluster, trial.attempts)
     trial.record(results)
@@ -84,7 +84,7 @@ def await_addresses(
 
 def list_untried(release: Release, before: ClusterState) -> list[AddressReport]:
     """Return the addresses that a release would have, for a dry run."""
-    addresses = list_addresses(release, order_machines(before.machines, 0))
+    addresses = list_addresses(release, order_machines(before.machines, 0), before.own_units)
     return [
         AddressReport(one.service, one.url, None, f"{one.service} would be published at {one.url}") for one in addresses
     ]

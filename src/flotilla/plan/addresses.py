@@ -10,9 +10,10 @@ from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
 from typing import NamedTuple
 
-from ..common.network import Route, has_metadata
+from ..common.network import ApplicationNetwork, Route, has_metadata
 from ..messages.connections import Attempt
-from ..messages.releases import ClusterMachine, Release
+from ..messages.releases import ClusterMachine, Release, StoredUnit
+from ..messages.route_syntax import is_network
 from ..spec.deployment import Deployment
 from ..spec.proxy import HTTP, HTTPS
 
@@ -128,10 +129,48 @@ def _choose_floating(route: Route, by_proxy: Mapping[str, str]) -> str:
     return found if route.listens_at(found) else ""
 
 
-def list_addresses(release: Release, machines: Sequence[ClusterMachine]) -> list[Address]:
-    """Return the routes of a release that lead to services."""
-    proxies = (Deployment.from_json(release.description) or Deployment("")).proxies
-    floating = {one.name: one.floating.address for one in proxies if one.floating}
+def list_machine_ports(network: ApplicationNetwork) -> list[Route]:
+    """Return the ports that only a service's own machines have, as routes, if their numbers are fixed."""
+    return [
+        Route(
+            "",
+            port.port,
+            name,
+            name,
+            port.target,
+            port.address,
+            mode=port.protocol,
+            count=port.count,
+            is_forwarded=True,
+        )
+        for name, ports in ((service.name, service.firewalled) for service in network.services)
+        for port in ports
+        if port.port and port.protocol in ("tcp", "udp") and (not port.address or is_network(port.address))
+    ]
+
+
+def _list_hosting(
+    service: str, machines: Sequence[ClusterMachine], units: Sequence[StoredUnit]
+) -> tuple[ClusterMachine, ...]:
+    ids = {replica.machine for unit in units if unit.service == service for replica in unit.replicas}
+    return tuple(machine for machine in machines if machine.id in ids)
+
+
+def list_addresses(
+    release: Release, machines: Sequence[ClusterMachine], units: Sequence[StoredUnit] = ()
+) -> list[Address]:
+    """Return the routes of a release that lead to services, and then the ports of services' own machines.
+
+    :param units: the application's, which tell what machines these are
+    """
+    deployment = Deployment.from_json(release.description) or Deployment("")
+    floating = {one.name: one.floating.address for one in deployment.proxies if one.floating}
+    jobs = {service.name for service in deployment.services if service.ends}
+    of_machines = [
+        Address(route, "", _list_hosting(route.service, machines, units), ())
+        for route in list_machine_ports(release.network)
+        if route.service not in jobs
+    ]
     balancers: dict[tuple[str, int], tuple[str, ...]] = {}
     for route in release.network.routes:
         balancers[route.protocol, route.port] = (
@@ -143,7 +182,7 @@ def list_addresses(release: Release, machines: Sequence[ClusterMachine]) -> list
         for route in release.network.routes
         if route.announced and not route.redirect
         for serving in [tuple(one for one in machines if has_metadata(one.metadata, route.metadata))]
-    ]
+    ] + of_machines
 
 
 def _list_probes(address: Address, machines: Sequence[ClusterMachine], count: int) -> Iterator[Probe]:

@@ -132,7 +132,7 @@ def _find_open_entries(own: Sequence[Route], routes: Sequence[Route]) -> Iterato
         yield from ((entry, guarded) for entry in around if entry in own or guarded in own)
 
 
-def _explain_open_entry(entry: Route, guarded: Route) -> str:
+def explain_open_entry(entry: Route, guarded: Route) -> str:
     return (
         f"proxy {guarded.proxy} guards {guarded.announced} for {_describe(guarded)}, and proxy {entry.proxy} leaves"
         f" it open{' to more clients' if entry.options.guards else ''} for {_describe(entry)}: give it the same guard"
@@ -140,19 +140,22 @@ def _explain_open_entry(entry: Route, guarded: Route) -> str:
     )
 
 
-def find_open_names(own: Sequence[Route], others: Sequence[Route]) -> list[str]:
-    """Return a sentence for each further host name of a service under which a guarded path of it is open."""
-    return [_explain_open_entry(*pair) for pair in _find_open_entries(own, [*own, *others]) if _is_another_site(*pair)]
+def find_open_names(own: Sequence[Route], others: Sequence[Route]) -> list[tuple[Route, Route]]:
+    """Return each entry that opens a guarded path of its service under a further host name, with the guarded route."""
+    return [pair for pair in _find_open_entries(own, [*own, *others]) if _is_another_site(*pair)]
 
 
-def find_clear_passwords(own: Sequence[Route]) -> Iterator[str]:
-    """Yield a sentence for each route that asks the internet for a password without TLS. A balancer may have TLS."""
-    for route in (route for route in own if route.options.basic_auth and not route.tls):
-        if not (_is_local(route) or route.options.allow or route.trusted_proxies or route.options.accept_proxy):
-            yield (
-                f"proxy {route.proxy} asks for the passwords of {_describe(route)} in clear text: write tls: true, or"
-                " name in allow the networks that you trust with them"
-            )
+def has_clear_passwords(route: Route) -> bool:
+    """Return whether a route asks the internet for a password without TLS. A balancer may have TLS."""
+    is_private = _is_local(route) or route.options.allow or route.trusted_proxies or route.options.accept_proxy
+    return bool(route.options.basic_auth) and not (route.tls or is_private)
+
+
+def explain_clear_passwords(route: Route) -> str:
+    return (
+        f"proxy {route.proxy} asks for the passwords of {_describe(route)} in clear text: write tls: true, or"
+        " name in allow the networks that you trust with them"
+    )
 
 
 def bypass_errors(deployment: Deployment, state: ClusterState) -> list[str]:
@@ -169,5 +172,5 @@ def bypass_errors(deployment: Deployment, state: ClusterState) -> list[str]:
             f' "{text}" in ports: remove that, or publish it at 127.0.0.1'
             for service, text in _list_published(deployment, guarded)
         ]
-    errors += [_explain_open_entry(*pair) for pair in _find_open_entries(own, routes) if not _is_another_site(*pair)]
+    errors += [explain_open_entry(*pair) for pair in _find_open_entries(own, routes) if not _is_another_site(*pair)]
     return list(dict.fromkeys(errors))

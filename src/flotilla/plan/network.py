@@ -16,6 +16,7 @@ from ..messages.releases import ClusterState
 from ..spec.deployment import Deployment
 from ..spec.replica import classify_network
 from ..spec.service import Service
+from . import openings
 from .render import proxy
 
 _USE = re.compile(r"(?:(?P<name>[A-Za-z0-9][\w.-]{0,252})=)?(?P<service>[a-z0-9][a-z0-9_.-]{0,47})", re.ASCII)
@@ -82,7 +83,7 @@ def errors(services: Sequence[Service]) -> list[str]:
     return [f"service {service.name}: {error}" for service in services for error in _service_errors(service)]
 
 
-def _described(service: Service, application: str) -> NetworkService:
+def _described(service: Service, application: str, state: ClusterState) -> NetworkService:
     servers, search, options = service.config.dns, service.config.dns_search, service.config.dns_opt
     lines = [f"{word} {' '.join(values)}" for word, values in (("search", search), ("options", options)) if values]
     sees_one_machine = service.config.reads_socket and not (service.is_global or service.ends)
@@ -104,6 +105,7 @@ def _described(service: Service, application: str) -> NetworkService:
         is_single=is_one and not is_dnsrr and mode_of(service) == "bridge",
         dnsrr=is_dnsrr,
         drain_timeout=service.drain_timeout,
+        firewalled=openings.list_firewalled_ports(service, state),
     )
 
 
@@ -124,7 +126,7 @@ def numbered(network: ApplicationNetwork, state: ClusterState) -> ApplicationNet
 
 def network_of(deployment: Deployment, state: ClusterState) -> ApplicationNetwork:
     """Return the names and routes of a valid deployment."""
-    services = tuple(_described(service, deployment.name) for service in deployment.services)
+    services = tuple(_described(service, deployment.name, state) for service in deployment.services)
     routes = tuple(route for one in deployment.proxies for route in proxy.routes(one, deployment.services))
     return numbered(ApplicationNetwork(services, routes), state)
 

@@ -3,20 +3,26 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Refuses a deployment that leaves open what looks closed: a guarded path, a password, a private file. Pure.
 
-What the running release leaves open in the same way is a warning, as a refusal would close nothing.
+What the running release leaves open in the same way is a warning, as a refusal would close nothing. So is a port
+that it has open past the host's firewall.
 """
 
 from __future__ import annotations
 
 import stat
-from collections.abc import Collection, Iterable, Iterator, Sequence
-from typing import NamedTuple
+from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
+from typing import NamedTuple, TypeVar
 
-from ..common.network import Route
+from ..common.network import MachinePort, Route
 from ..messages.releases import ClusterState
+from ..spec.container import Port
 from ..spec.deployment import Deployment
 from ..spec.project_files import LINK
+from ..spec.replica import classify_network
+from ..spec.service import Service
 from . import guards
+
+Key = TypeVar("Key", bound=Hashable)
 
 
 class Openings(NamedTuple):
@@ -26,11 +32,35 @@ class Openings(NamedTuple):
     warnings: list[str]
 
 
-def _sort(found: Iterable[str], running: Collection[str]) -> Openings:
-    texts = list(dict.fromkeys(found))
+class Way(NamedTuple):
+    """What decides which requests a route passes on, and to whom. The name of its proxy does not."""
+
+    service: str
+    address: str
+    port: int
+    host: str
+    path: str
+    strips_path: bool
+    is_guarded: bool
+
+    @classmethod
+    def of(cls, route: Route) -> Way:
+        options = route.options
+        place = route.address, route.port, route.host, route.path
+        return cls(route.announced, *place, options.strip_path, options.guards)
+
+
+class RouteOpening(NamedTuple):
+    """Names an opening in all releases: an entry that leads around a guard, or else has its passwords in clear text."""
+
+    entry: Way
+    around: Way | None = None
+
+
+def _sort(found: Mapping[Key, str], running: Collection[Key]) -> Openings:
     return Openings(
-        [text for text in texts if text not in running],
-        [f"{text} (accepted only because it is deployed so already)" for text in texts if text in running],
+        [*dict.fromkeys(text for key, text in found.items() if key not in running)],
+        [f"{text} (accepted only because it is deployed so already)" for key, text in found.items() if key in running],
     )
 
 
@@ -38,10 +68,62 @@ def judge_routes(routes: Sequence[Route], state: ClusterState) -> Openings:
     """Return what an application would leave open with these routes."""
     others = [route for network in state.other_networks.values() for route in network.routes]
 
-    def find(own: Sequence[Route]) -> list[str]:
-        return [*guards.find_open_names(own, others), *guards.find_clear_passwords(own)]
+    def find(own: Sequence[Route]) -> dict[RouteOpening, str]:
+        names = {
+            RouteOpening(Way.of(entry), Way.of(guarded)): guards.explain_open_entry(entry, guarded)
+            for entry, guarded in guards.find_open_names(own, others)
+        }
+        clear = filter(guards.has_clear_passwords, own)
+        return names | {RouteOpening(Way.of(route)): guards.explain_clear_passwords(route) for route in clear}
 
     return _sort(find(routes), find(state.own_network.routes))
+
+
+def _read_running(state: ClusterState) -> Deployment:
+    return Deployment.from_json(state.release.description) or Deployment("")
+
+
+def _list_outer_ports(service: Service) -> list[Port]:
+    """Return the ports that the engine publishes to other hosts for a container in the cluster's network."""
+    ports = (
+        service.config.ports if classify_network(service.config, "network" in service.namespaces) == "bridge" else ()
+    )
+    return [port for port in ports if not port.address.startswith("127.") and port.address != "::1"]
+
+
+def _to_machine_port(port: Port) -> MachinePort:
+    return MachinePort(port.protocol, port.target, 0 if port.last_choice else port.host, port.address, port.count)
+
+
+def _list_ports_past_firewall(service: Service, state: ClusterState) -> list[Port]:
+    """Return the ports that the running release has open past the firewall. Closing them would cut clients off."""
+    ports, stored = _list_outer_ports(service), state.own_network.service(service.name)
+    if not (ports and stored and (running := _read_running(state).service(service.name))):
+        return []
+    kept = [
+        port for port in _list_outer_ports(running) if port in ports and _to_machine_port(port) not in stored.firewalled
+    ]
+    # the rules know a connection by the container's port
+    targets = {(port.protocol, target) for port in kept for target in _to_machine_port(port).targets}
+    return [
+        port for port in ports if any((port.protocol, target) in targets for target in _to_machine_port(port).targets)
+    ]
+
+
+def list_firewalled_ports(service: Service, state: ClusterState) -> tuple[MachinePort, ...]:
+    """Return those of a service's ports on its own machine for which the host's firewall decides."""
+    past = _list_ports_past_firewall(service, state)
+    return tuple(_to_machine_port(port) for port in _list_outer_ports(service) if port not in past)
+
+
+def warn_of_ports(deployment: Deployment, state: ClusterState) -> list[str]:
+    """Return a warning for each service that has ports past the firewall."""
+    return [
+        f"service {service.name} stays open to everybody at {', '.join(map(str, ports))}, whatever the firewall"
+        " says, as an earlier version has deployed it so: to have the firewall decide, deploy it once without them"
+        for service in deployment.services
+        if (ports := _list_ports_past_firewall(service, state))
+    ]
 
 
 def _explain_home(source: str) -> str:
@@ -65,6 +147,6 @@ def judge_home_paths(deployment: Deployment, state: ClusterState) -> Openings:
     """
     if not (sources := list(_list_private_sources(deployment))):
         return Openings([], [])
-    running = Deployment.from_json(state.release.description) or Deployment("")
+    running = _read_running(state)
     copied = {files.source for service in running.services for files in service.project_files if files.tree}
-    return _sort(map(_explain_home, sources), [*map(_explain_home, copied)])
+    return _sort({source: _explain_home(source) for source in sources}, copied)

@@ -124,7 +124,7 @@ def _plan_deploy(deploy: Deploy, known: Known, policy: Policy) -> ReleasePlan:
     return replace(
         plan,
         errors=(*plan.errors, *left_open.errors, *of_machines),
-        warnings=(*plan.warnings, *left_open.warnings),
+        warnings=(*plan.warnings, *left_open.warnings, *openings.warn_of_ports(deployment, state)),
         release=replace(plan.release, takeover=deploy.taken_over, origin=_choose_origin(deploy, known)),
         versions=known.versions,
         new_files=known.new_files,

@@ -13,7 +13,7 @@ from ..common.network import Route
 from ..messages import connections as c
 from ..messages.connections import AddressReport, Firewall, Result
 from ..messages.releases import Application, ClusterMachine, Release, StoredUnit
-from .addresses import Address, Probe, list_addresses, order_machines, plan_probes
+from .addresses import Address, Probe, list_addresses, list_machine_ports, order_machines, plan_probes
 
 _NO_SERVICE = (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
 _NO_CONNECTION = (c.REFUSED, c.REJECTED, c.TIMED_OUT)
@@ -157,11 +157,14 @@ class AddressTrial:
     """One trial of a release's addresses. The caller has machines make ``attempts``, and records the results.
 
     :param turn: chooses the sample of machines, so that each release tries another
+    :param units: the application's
     """
 
-    def __init__(self, release: Release, machines: Sequence[ClusterMachine], turn: int) -> None:
+    def __init__(
+        self, release: Release, machines: Sequence[ClusterMachine], turn: int, units: Sequence[StoredUnit]
+    ) -> None:
         ordered = order_machines(machines, turn)
-        self.addresses = list_addresses(release, ordered)
+        self.addresses = list_addresses(release, ordered, units)
         self._probes = list(zip(self.addresses, plan_probes(self.addresses, ordered), strict=True))
         possible = ((address, probe) for address, own in self._probes for probe in own)
         self.attempts = list(
@@ -169,7 +172,8 @@ class AddressTrial:
                 address.build_attempt(probe) for address, probe in possible if not address.find_obstacle(probe)
             )
         )
-        self._had = {(route.protocol, route.ports) for route in release.undo_network.routes}
+        before = (*release.undo_network.routes, *list_machine_ports(release.undo_network))
+        self._had = {(route.protocol, route.ports) for route in before}
         self._findings: list[tuple[Address, list[Finding]]] = []
 
     def record(self, results: Mapping[int, Result]) -> None:

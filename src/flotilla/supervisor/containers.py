@@ -19,7 +19,7 @@ from weakref import WeakValueDictionary
 
 from ..common import codec
 from ..common.atomic_file import write_atomic
-from ..common.network import JOINING, STARTING, STOPPING, UNHEALTHY, NetworkService, NetworkSettings
+from ..common.network import JOINING, STARTING, STOPPING, UNHEALTHY, MachinePort, NetworkService, NetworkSettings
 from ..runtime.docker_api import is_podman
 from ..runtime.tasks import wait_at_most
 from ..spec.container import ContainerConfig, Mount
@@ -150,6 +150,10 @@ class Containers:
         """Return the containers of a unit."""
         return [one for one in self.known.values() if one.labels.get(UNIT_LABEL) == unit and one.unit]
 
+    def map_published(self) -> dict[str, tuple[MachinePort, ...]]:
+        """Map the address of each container that runs to the ports that the engine has published for it."""
+        return {known.address: known.published for known in self.known.values() if known.pid and known.published}
+
     def wake(self, *units: str) -> None:
         """End :meth:`await_change` for these units."""
         for unit in units:
@@ -209,6 +213,8 @@ class Containers:
         elif LEASE_LABEL in known.labels:
             self.known[container] = known
             self._observe(known)
+            if known.published != (before.published if before else ()):
+                self._changed()
             if known.unit and known.pid and not (before and before.pid == known.pid):
                 self.on_running(known.unit)
             if known.unit and before and before.has_run and known.started_at != before.started_at:

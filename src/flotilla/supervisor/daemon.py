@@ -321,7 +321,8 @@ class Supervisor:
 
     async def _do_forward(self) -> None:
         view, mtu = self.view(), min([self._mesh.mtu, *(link.mtu for link in self._links.values() if link.mtu)])
-        await self._forwarder.apply(view, (route for _application, route in self._proxy.select(view)[0]), mtu)
+        routes = (route for _application, route in self._proxy.select(view)[0])
+        await self._forwarder.apply(view, routes, self._containers.map_published(), mtu)
 
     async def _do_cleanup(self) -> None:
         view = self.view()

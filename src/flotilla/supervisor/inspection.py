@@ -13,7 +13,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from ..common.journal import UNIT_FIELD
-from ..common.network import ENGINE_NETWORK
+from ..common.network import ENGINE_NETWORK, MachinePort
 
 #: Labels of a container that has joined the network: the key of its lease, and its service.
 LEASE_LABEL, SERVICE_LABEL = "flotilla.lease", "flotilla.network-service"
@@ -52,6 +52,7 @@ class Inspection:
     :ivar last_check: the exit status and the output of the last health check
     :ivar checked_at: the Unix time at which that check has ended; 0 before the first
     :ivar address: in the cluster's network, while it runs
+    :ivar published: its ports on the machine, while it runs
     """
 
     id: str
@@ -73,6 +74,7 @@ class Inspection:
     stop_signal: int = signal.SIGTERM
     stop_timeout: int = 10
     mounts: tuple[Mounted, ...] = ()
+    published: tuple[MachinePort, ...] = ()
 
     @property
     def unit(self) -> str:
@@ -108,6 +110,16 @@ def _parse_mount(mount: Mapping[str, Any]) -> Mounted:
     return Mounted(mount.get("Source", ""), mount["Destination"], "" if is_anonymous else volume, is_anonymous)
 
 
+def _parse_published(bindings: Mapping[str, Any]) -> tuple[MachinePort, ...]:
+    return tuple(
+        MachinePort(protocol, int(target), int(place["HostPort"]), place.get("HostIp") or "")
+        for name, places in bindings.items()
+        for target, protocol in [name.split("/")]
+        for place in places or ()
+        if place.get("HostPort")
+    )
+
+
 def parse_inspection(known: Any) -> Inspection:
     """Return the answer to ``GET /containers/ID/json``. Raises OSError for anything else."""
     try:
@@ -121,7 +133,8 @@ def _parse(known: Mapping[str, Any]) -> Inspection:
     state, config = known["State"], known["Config"]
     health, command = state.get("Health") or {}, _parse_health_command(config)
     last = (health.get("Log") or [{}])[-1]
-    attached = ((known.get("NetworkSettings") or {}).get("Networks") or {}).get(ENGINE_NETWORK) or {}
+    network = known.get("NetworkSettings") or {}
+    attached = (network.get("Networks") or {}).get(ENGINE_NETWORK) or {}
     # podman calls a container that has got its stop signal "stopping", and not running
     is_alive = state.get("Running") or state.get("Paused") or state.get("Status") == "stopping"
     labels = (config.get("Labels") or {}).items()
@@ -145,4 +158,5 @@ def _parse(known: Mapping[str, Any]) -> Inspection:
         stop_signal=_parse_signal(config.get("StopSignal")),
         stop_timeout=10 if config.get("StopTimeout") is None else int(config["StopTimeout"]),
         mounts=tuple(map(_parse_mount, known.get("Mounts") or ())),
+        published=_parse_published(network.get("Ports") or {}),
     )

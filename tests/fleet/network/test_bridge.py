@@ -31,7 +31,9 @@ GATEWAY, OUTSIDE = "10.68.0.1", "198.51.100.2"
 METADATA = ["169.254.169.254", "169.254.170.2", "100.100.100.200", "168.63.129.16", "192.0.0.192"]
 #: WEB may reach PEER and STARTING, whose port is not known yet. BLOG is of another application.
 PEER, STARTING = replica("web", "10.68.0.5", number=2), replica("web", "10.68.0.6", number=3)
-SEEN = view(WEB, DB, BLOG, PEER, STARTING)
+#: Of another application, and its port is not known yet either.
+NEWCOMER = replica("blog", "10.68.0.7", number=2)
+SEEN = view(WEB, DB, BLOG, PEER, STARTING, NEWCOMER)
 #: Of two namespaces on a bridge that is not ours.
 FOREIGN = ("172.17.0.2", "172.17.0.3")
 IPV4, ARP, IPV6, TAG, OUTER_TAG = b"\x08\x00", b"\x08\x06", b"\x86\xdd", b"\x81\x00\0\0", b"\x88\xa8\0\0"
@@ -46,7 +48,7 @@ class Machine:
     """A machine with containers on our bridge and on another one, and an uplink to what stands in for a cloud."""
 
     def __init__(self, stack: ExitStack) -> None:
-        ours = [one.address for one in (WEB, BLOG, PEER, STARTING)]
+        ours = [one.address for one in (WEB, BLOG, PEER, STARTING, NEWCOMER)]
         self.at = {name: Namespace() for name in (GATEWAY, OUTSIDE, *ours, *FOREIGN)}
         for one in self.at.values():
             stack.callback(one.close)
@@ -73,7 +75,9 @@ class Machine:
             more = [f"route add default via {GATEWAY}"] if address in ours else []
             more += [f"address add {one} dev eth0" for one in METADATA if address == OUTSIDE]
             self.at[address].run("ip", "link set eth0 up", f"address add {address}/24 dev eth0", *more)
-        known = [(number, one) for number, one in enumerate(ours, 100) if one != STARTING.address]
+        known = [
+            (number, one) for number, one in enumerate(ours, 100) if one not in (STARTING.address, NEWCOMER.address)
+        ]
         self._ports = [rules.BridgePort(number, mac(one).hex(":"), one) for number, one in known]
         self.kernel = kernel.Kernel(SETTINGS)
         # so that all tests judge rules that were reached by changes, from a port that had another owner
@@ -167,8 +171,18 @@ def test_only_plain_ipv4_and_arp_pass(machine: Machine, sender: str, receiver: s
     assert [name for name, frame in ODD.items() if machine.passes(sender, receiver, frame(sender, receiver))] == []
 
 
+def test_two_containers_that_have_just_started_are_kept_apart(machine: Machine) -> None:
+    pair, to_all = (NEWCOMER.address, STARTING.address), b"\xff" * 6
+    frames = {name: frame(*pair) for name, frame in ODD.items()}
+    frames |= {"plain": udp(*pair), "as the gateway": arp(GATEWAY, pair[1], owner=pair[0])}
+    assert [name for name, frame in frames.items() if machine.passes(*pair, frame)] == []
+    # only a program that has asked for this type gets such a frame
+    assert [name for name, frame in frames.items() if machine.passes(*pair, frame, to_all)] == ["another type"]
+
+
 def test_other_bridges_are_left_alone(machine: Machine) -> None:
     assert [name for name, frame in ODD.items() if not machine.passes(*FOREIGN, frame(*FOREIGN))] == []
+    assert machine.passes(*FOREIGN, b"\x81\x00\0\x07" + arp(*FOREIGN), b"\xff" * 6), "a broadcast in a VLAN"
 
 
 @pytest.mark.parametrize("target", [BLOG.address, "10.68.0.255", "255.255.255.255", "224.0.0.1", OUTSIDE])

@@ -108,3 +108,23 @@ def test_a_route_with_a_damaged_guard_is_closed(options: RouteOptions) -> None:
     served, errors = select(SHOP, replace(SHOP, path="/admin", options=options))
     assert (served[-1].path, served[-1].options) == ("/admin", RouteOptions(allow=("0.0.0.0/32",)))
     assert "damaged" in errors["shop"][0]
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"redirect": "https://shop.example"},
+        {"options": RouteOptions(maintenance="later", backend_tls=True)},
+        {
+            "redirect": "https://shop.example",
+            "path": "/a",
+            "options": RouteOptions(strip_path=True, maintenance="later"),
+        },
+    ],
+    ids=["redirect", "maintenance", "both"],
+)
+def test_no_rule_follows_the_proxys_own_answer(changes: dict[str, Any]) -> None:
+    """HAProxy 3 warns of each at every start."""
+    (lines,) = haproxy.configuration(view(), [("shop", replace(SHOP, **changes))], False).backends.values()
+    actions = [line.split()[1] for line in lines if line.startswith("http-request ")]
+    assert [action for action in actions if action in ("redirect", "return")] == actions[-1:]

@@ -83,7 +83,8 @@ class Machine:
                 answer = f"200 OK\r\nContent-Length: {len(body)}"
                 answer = f"101 Switching\r\n{UPGRADE}{ACCEPT}" if "websocket" in head else answer
                 if "/again" in head and not self.has_refused:
-                    self.has_refused, answer = True, answer.replace("200 OK", "502 Not yet")
+                    self.has_refused = True
+                    return
                 writer.write(f"HTTP/1.1 {answer}\r\n\r\n{body}".encode())
 
     async def ask(self, host: str = "web", path: str = "/", size: int = 0, more: str = "") -> str:

@@ -10,7 +10,7 @@ from typing import Any, cast
 import pytest
 from network_views import SETTINGS
 
-from flotilla.common.network import JOINING, READY, STARTING, STOPPING, UNHEALTHY
+from flotilla.common.network import JOINING, READY, STARTING, STOPPING, UNHEALTHY, MachinePort
 from flotilla.supervisor import containers
 from flotilla.supervisor.engine import Engine
 from flotilla.supervisor.inspection import LEASE_LABEL, Inspection, parse_inspection
@@ -65,6 +65,12 @@ def test_the_address_that_was_handed_out_first_goes_to_another_replica_last_of_a
 def test_states(had: dict[str, Any], known: dict[str, Any], state: str) -> None:
     seen = containers.observe(lease(2, container="id", **had), parse_inspection(known))
     assert (seen.state, seen.names) == (state, ("web-1", "web"))
+
+
+def test_the_ports_that_the_engine_has_published_are_read() -> None:
+    places = [{"HostIp": "0.0.0.0", "HostPort": "32768"}, {"HostIp": "", "HostPort": "53"}]
+    known = {**inspected(Running=True, Pid=7), "NetworkSettings": {"Ports": {"53/udp": places, "80/tcp": None}}}
+    assert parse_inspection(known).published == (MachinePort("udp", 53, 32768, "0.0.0.0"), MachinePort("udp", 53, 53))
 
 
 def test_a_container_that_has_not_started_is_joining_no_more(tmp_path: Path) -> None:

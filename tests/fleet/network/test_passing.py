@@ -14,6 +14,7 @@ import socketserver
 import threading
 import time
 from dataclasses import dataclass, replace
+from types import SimpleNamespace
 
 import h2.connection
 import h2.events
@@ -48,7 +49,7 @@ NAMES = (
 )
 #: A route with a path refuses these, as they may lead out of it.
 CLIMBING = ("..", "%2e%2E", "..;a", "..%5Ca", "a\\..", ".%09.", "a%00")
-STATUSES = (200, 201, 301, 400, 401, 404, 408, 425, 429, 500, 501, 503, 503, 504)
+STATUSES = (200, 201, 301, 400, 401, 404, 408, 425, 429, 500, 501, 502, 503, 504)
 UPGRADES = ("websocket", "tcp", "DERP", "SPDY/3.1", "tailscale-control-protocol")
 # the example of RFC 6455
 KEY, ACCEPT = "dGhlIHNhbXBsZSBub25jZQ==", "s3pPLMBiTxaQ9kYGzzhZRbK+xOo="
@@ -204,10 +205,11 @@ def test_no_upgrade_carries_requests_past_the_proxy(service, upgrade):
     assert "upgrade" not in arrived.headers
 
 
-def test_only_a_request_that_changes_nothing_is_sent_again_after_502(service):
-    for method, count in (("GET", 4), ("POST", 1)):
+def test_only_a_request_that_changes_nothing_is_sent_again_and_only_without_an_answer(service):
+    silence, junk = (SimpleNamespace(encode=lambda text=text: text, headers={}) for text in (b"", b"junk\r\n\r\n"))
+    for method, answer, count in (("GET", silence, 4), ("POST", silence, 1), ("GET", junk, 1)):
         request = Message(f"{method} / HTTP/1.1", {"host": PLAIN, "content-length": "0"})
-        assert len(service.exchange(service.port, request, make_answer(502))[0]) == count
+        assert len(service.exchange(service.port, request, answer)[0]) == count
 
 
 def test_an_idle_connection_stays_for_a_minute_and_a_load_balancers_for_longer(service):

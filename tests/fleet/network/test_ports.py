@@ -11,7 +11,7 @@ import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -30,6 +30,7 @@ from flotilla.common.network import (
     STARTING,
     ApplicationNetwork,
     Endpoint,
+    MachinePort,
     NetworkService,
     Route,
     RouteOptions,
@@ -109,15 +110,23 @@ class Cluster:
                 "ip", "link set eth0 up", f"address add {address}/24 dev eth0", f"route add default via {own.gateway}"
             )
 
-    def show(self, *endpoints: Endpoint, routes: tuple[Route, ...] = (TCP, UDP), on: str = "ab", **more: Any) -> View:
-        """Have these machines apply a view, and return that of "a"."""
-        applications = {"shop": ApplicationNetwork((DB, WEB), routes)}
+    def show(
+        self,
+        *endpoints: Endpoint,
+        routes: tuple[Route, ...] = (TCP, UDP),
+        on: str = "ab",
+        db: NetworkService = DB,
+        published: tuple[MachinePort, ...] = (),
+        **more: Any,
+    ) -> View:
+        """Have these machines apply a view, and return that of "a". ``published`` is what the engine says of NEAR."""
+        applications = {"shop": ApplicationNetwork((db, WEB), routes)}
         seen = view(CALLER, *endpoints, applications=applications, **more)
 
         async def apply(name: str) -> None:
             own, (rules, forwarder, connections) = replace(seen, machine=name), self._parts[name]
             await rules.load(own, [])
-            await forwarder.apply(own, routes, MTU)
+            await forwarder.apply(own, routes, {NEAR.address: published}, MTU)
             await connections.end_stale(own)
 
         for name in on:
@@ -259,6 +268,68 @@ def test_the_hosts_firewall_and_allow_close_a_port(cluster: Cluster) -> None:
         assert [is_accepted(cluster, source=(one, 0)) for one in (CLIENT, SECOND)] == [False, True]
         cluster.show(FAR, routes=(replace(TCP, address="127.0.0.1"),))
         assert not is_accepted(cluster)
+
+
+@contextmanager
+def engine_publishes(cluster: Cluster, kind: str) -> Iterator[None]:
+    """Give the machine "a" the rule by which docker leads its port 8080 to NEAR."""
+    rule = (
+        f"PREROUTING -m addrtype --dst-type LOCAL ! -i {BRIDGE} -p {kind} --dport 8080 -j DNAT --to {NEAR.address}:7000"
+    )
+    cluster.at[A].call(lambda: subprocess.check_call(["iptables", "-t", "nat", "-A", *rule.split()]))
+    try:
+        yield
+    finally:
+        cluster.at[A].call(lambda: subprocess.check_call(["iptables", "-t", "nat", "-D", *rule.split()]))
+
+
+@pytest.mark.parametrize(("kind", "address"), [("tcp", "0.0.0.0"), ("udp", ""), ("tcp", A)])
+def test_the_hosts_firewall_decides_for_a_port_of_the_engine(cluster: Cluster, kind: str, address: str) -> None:
+    db, published = replace(DB, firewalled=(MachinePort(kind, 7000),)), (MachinePort(kind, 7000, 8080, address),)
+    closing = f"ct status dnat accept; ip saddr {SECOND} {kind} dport 8080 reject"  # the first rule is firewalld's
+    with engine_publishes(cluster, kind), cluster.firewall(A, closing):
+        cluster.show(NEAR, routes=(), db=db, published=published)
+        assert [cluster.ask(NEAR, sender, A, kind=kind) for sender in (CLIENT, B)] == [CLIENT, B]
+        with cluster.listen(NEAR, kind), pytest.raises(ConnectionRefusedError):  # noqa: PT012, SIM117
+            with cluster.connect(CLIENT, A, kind=kind, source=(SECOND, 0)) as client:
+                client.send(b"x")
+                client.recv(1)
+        cluster.show(NEAR, routes=(), published=published)
+        assert cluster.ask(NEAR, CLIENT, A, kind=kind, source=(SECOND, 0)) == SECOND, "as an earlier version left it"
+
+
+def test_a_port_of_the_engine_is_closed_until_it_is_known(cluster: Cluster) -> None:
+    db = replace(DB, firewalled=(MachinePort("udp", 6999, count=2),))
+    with engine_publishes(cluster, "udp"), cluster.listen(NEAR, "udp") as server:
+        for word, published in ((b"early", ()), (b"known", (MachinePort("udp", 7000, 8080),))):
+            cluster.show(NEAR, routes=(), db=db, published=published)
+            with cluster.connect(CLIENT, A, kind="udp") as client:
+                client.send(word)
+        assert server.recv(99) == b"known"
+
+
+@pytest.mark.parametrize("changes", [{}, {"service": "", "target": 0}], ids=["own", "of another application"])
+def test_only_machines_get_past_a_guard_to_a_service_in_its_machines_network(cluster: Cluster, changes: Any) -> None:
+    def list_admitted(options: RouteOptions, *endpoints: Endpoint) -> list[tuple[str, str]]:
+        route = replace(Route("front", 80, "db", "db", 7000, options=options), **changes)
+        cluster.show(*endpoints, routes=(route,), db=replace(DB, host_network=True, announce=(7000,)))
+        admitted = []
+        for way in ways:
+            with suppress(ConnectionRefusedError):
+                cluster.connect(*way, 7000).close()
+                admitted.append(way)
+        return admitted
+
+    own, guard = replica("db", PEERS["a"].gateway), RouteOptions(allow=("203.0.113.1/32",))
+    ways = [(CLIENT, A), (CLIENT, A6), (A, "127.0.0.1"), (B, A), (B, own.address)]
+    with cluster.at[A].open(socket.AF_INET6) as listener:
+        listener.bind(("::", 7000))
+        listener.listen()
+        assert list_admitted(guard, own) == ways[2:]
+        assert (
+            list_admitted(RouteOptions(), own) == list_admitted(RouteOptions(allow=("0.0.0.0/0", "::/0")), own) == ways
+        )
+        assert list_admitted(guard, replica("db", PEERS["b"].gateway)) == ways, "another program has the port here"
 
 
 @pytest.mark.parametrize("route", [TCP, UDP], ids=KINDS)

@@ -61,10 +61,11 @@ class Overviews:
             units.setdefault(unit.application, []).append(unit)
         machines, applications = observe.cluster_machines(records, {}), []
         for history in (records.applications[name] for name in names):
+            own = units.get(history.name, ())
             addresses = (
-                list_addresses(await self._read_release(history), machines) if "addresses" in request.query else []
+                list_addresses(await self._read_release(history), machines, own) if "addresses" in request.query else []
             )
-            applications.append(overview.describe_application(records, history, units.get(history.name, ()), addresses))
+            applications.append(overview.describe_application(records, history, own, addresses))
         verdicts = judge_standbys(records)
         applications = [
             replace(one, standby_verdict=verdicts.get(one.name), verified=judge_verifications(records, one.name))

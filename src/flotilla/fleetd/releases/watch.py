@@ -83,7 +83,8 @@ class Watch:
         trial.record({result.index: result for report in reports.values() for result in report.get(Connect)})
 
     def _plan_trial(self, release: Release) -> AddressTrial:
-        return AddressTrial(release, cluster_machines(self._leader.records, {}), self._status.number - 1)
+        machines = cluster_machines(self._leader.records, {})
+        return AddressTrial(release, machines, self._status.number - 1, self._list_units())
 
     async def list_answering(self) -> tuple[str, ...]:
         """Return the keys of the addresses that answer before the release has changed anything."""

@@ -15,7 +15,7 @@ from dataclasses import replace
 from functools import lru_cache
 from ipaddress import IPv4Network
 
-from ...common.network import SERVICE_NUMBERS, ApplicationNetwork, Endpoint, NetworkSettings, Peer, Route
+from ...common.network import SERVICE_NUMBERS, ApplicationNetwork, Endpoint, MachinePort, NetworkSettings, Peer, Route
 from ...messages.route_syntax import CHEAP_HASH, PASSWORD_HASH, PATH, URL, USER, is_network, parse_rate
 from ...spec.proxy import PORTS_MAX
 
@@ -77,6 +77,11 @@ def applications(found: Mapping[str, ApplicationNetwork]) -> dict[str, Applicati
         for name, network in found.items()
         if _NAME.fullmatch(name) or _left_out(f"application {name}")
     }
+
+
+def is_machine_port(port: MachinePort) -> bool:
+    """Whether nftables takes its protocol and the container's ports."""
+    return port.protocol in ("tcp", "udp", "sctp") and 0 < port.target < port.target + port.count <= _PORTS.stop
 
 
 @lru_cache(8192)

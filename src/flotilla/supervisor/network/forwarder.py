@@ -5,9 +5,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
-from ...common.network import Route
+from ...common.network import MachinePort, Route
 from . import connections, port_links, port_rules
 from .kernel import Loader
 from .view import View
@@ -27,9 +27,12 @@ class Forwarder:
         self._loader.forget()
         self._links = None
 
-    async def apply(self, view: View, served: Iterable[Route], mtu: int) -> None:
+    async def apply(
+        self, view: View, served: Iterable[Route], published: Mapping[str, Sequence[MachinePort]], mtu: int
+    ) -> None:
         """Forward those of the served routes that are the kernel's. Raises OSError.
 
+        :param published: the ports that the engine has published, by the addresses of their containers
         :param mtu: of the narrowest tunnel
         """
         if not (own := view.peers.get(view.machine)):
@@ -43,7 +46,7 @@ class Forwarder:
                 self._links = None
                 raise
         routes = [route for route in served if route.is_forwarded]
-        await self._loader.load([port_rules.build_table(view, routes, mtu)])
+        await self._loader.load([port_rules.build_table(view, routes, published, mtu)])
         before, self._routes = self._routes, routes
         await connections.end_untranslated(one for one in routes if one.mode == "udp" and one not in before)
         await connections.end_unadmitted([one for one in before if one not in routes], view)

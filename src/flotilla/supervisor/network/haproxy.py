@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from ...common.network import NO_OPTIONS, RELAY_ADDRESS, Route, RouteOptions, access_log, has_metadata, title
+from ...common.network import NO_OPTIONS, RELAY_ADDRESS, Route, RouteOptions, access_log, has_metadata
 from ...messages.connections import PROXY_STATUS
 from ...spec.proxy import HTTP, HTTPS
 from . import holding, route_rules, strictness
@@ -181,19 +181,9 @@ def select(view: View, refusal: Callable[[str, Route], str]) -> tuple[list[Serve
     return served, errors
 
 
-def _resolved(view: View, route: Route) -> Route:
-    """Return a route to another application's service with that service. Its announcements end when etcd stalls."""
-    name = route.announced
-    for service in () if route.service else filter(None, map(view.services.get, (name, name.rpartition(".")[0]))):
-        for port in service.announce:
-            if title(service.name, service.announce, port) == name:
-                return replace(route, service=service.name, target=port)
-    return route
-
-
 def _servers(view: View, route: Route) -> frozenset[str]:
     """The service's own replicas, and whatever else is announced under its name, such as a user's own units."""
-    route = _resolved(view, route)
+    route = view.resolve(route)
     own = {_place(one.address, route.choose_target(one)) for one in view.ready(route.service)}
     units = {one.unit for one in view.containers(route.service)}
     announced = (one for one in view.announced if one.service == route.announced and one.unit not in units)
@@ -216,7 +206,7 @@ def _backend_name(application: str, route: Route) -> str:
 
 def map_backends(served: Iterable[Served]) -> dict[str, str]:
     """Map the name of each backend that passes HTTP requests on to the service that gets them."""
-    passing = (one for one in served if one[1].mode == "http" and not (one[1].redirect or one[1].options.maintenance))
+    passing = (one for one in served if _passes_requests(one[1]))
     return {_backend_name(application, route): route.service or route.announced for application, route in passing}
 
 
@@ -246,15 +236,17 @@ def _guards(route: Route) -> Iterator[str]:
         yield f"http-request auth realm restricted unless {{ http_auth({_users(route)}) }}"
 
 
-def _answers(route: Route) -> Iterator[str]:
-    """Yield the rules by which the proxy answers itself, or changes the path."""
+def _answer(route: Route) -> Iterator[str]:
+    """Yield the rule by which the proxy answers itself, if it does. HAProxy warns of any rule behind that."""
     if route.options.maintenance:
         page = f'content-type "text/html; charset=utf-8" file {_page(route)}'
         yield f"http-request return status 503 {page} hdr retry-after 60 hdr cache-control no-store"
-    if route.options.strip_path:
-        yield rf"http-request replace-path '^{route.path.replace('.', '[.]')}(/+|$)(.*)' '/\2'"
-    if route.redirect:
+    elif route.redirect:
         yield f"http-request redirect prefix {re.sub(r'[*][^:]*', f'%[{_HOST}]', route.redirect)} code 308"
+
+
+def _passes_requests(route: Route) -> bool:
+    return route.mode == "http" and not (route.redirect or route.options.maintenance)
 
 
 def _needs_exact_path(route: Route, guarded: Sequence[Route]) -> bool:
@@ -280,18 +272,17 @@ def _backend(application: str, route: Route, is_exact: bool) -> Iterator[str]:
     yield from strictness.STAY_BELOW if route.path else ()
     if is_exact:
         yield f"http-request deny deny_status 400 unless {{ path -m reg '^{route.path.replace('.', '[.]')}(/|$)' }}"
-    yield from _answers(route)
+    if route.options.strip_path:
+        yield rf"http-request replace-path '^{route.path.replace('.', '[.]')}(/+|$)(.*)' '/\2'"
     unless = " unless trusted" if route.trusted_proxies else ""
     yield f"http-request del-header {FORWARDING_HEADERS} -m reg{unless}"
     if route.options.strip_path:
         yield f"http-request set-header X-Forwarded-Prefix {route.path}"
     yield "http-request set-header X-Forwarded-Proto https if { ssl_fc } !{ req.hdr(x-forwarded-proto) -m found }"
     yield "option forwardfor"
-    # Only a request that changes nothing, and that the program has not answered, is sent again. A 502 says that too:
-    # it comes from a web server in the replica, or before it, whose program is being replaced. A 503 is an answer,
-    # which asks for fewer requests, and a replica that is to stop gets none to answer so.
+    # Only a request that changes nothing is sent again, and only if the service has not answered at all.
     yield "http-request disable-l7-retry unless { method GET HEAD OPTIONS }"
-    yield "retry-on conn-failure empty-response junk-response 502"
+    yield "retry-on conn-failure empty-response"
     yield f'http-error status 503 content-type text/plain string "no replica of {route.announced} is up"'
 
 
@@ -433,8 +424,8 @@ def _user_lists(routes: Iterable[Route]) -> Iterator[str]:
 
 def _with_holding(made: Configuration, view: View, backends: Mapping[str, Served]) -> Configuration:
     """Return a configuration in which HTTP requests wait for the services of applications."""
-    resolved = ((name, _resolved(view, route)) for name, (_application, route) in backends.items())
-    routes = {name: one for name, one in resolved if one.mode == "http" and one.service in view.services}
+    resolved = ((name, view.resolve(route)) for name, (_application, route) in backends.items())
+    routes = {name: one for name, one in resolved if _passes_requests(one) and one.service in view.services}
     rules = {
         name: (*made.backends[name], *holding.list_rules(view.services[one.service])) for name, one in routes.items()
     }
@@ -480,6 +471,7 @@ def configuration(view: View, served: Sequence[Served], has_ipv6: bool, secret: 
                 *_backend(*one, name in exact),
                 *route_rules.keep_sessions(*one, secret),
                 *route_rules.prepare_connection(one[1]),
+                *_answer(one[1]),
             )
             for name, one in backends.items()
         },

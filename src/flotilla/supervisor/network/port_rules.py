@@ -6,16 +6,19 @@
 A connection's first packet arrives as one for a program of the machine, so the host's firewall judges it. If it passes,
 a copy goes round through ``ADMIT_OUT`` and is translated. The kernel then translates all others at once. They reach
 another machine by ``PORTS_LINK``, which marks the connection there so that the answers take the same way back.
+
+The first packet for a port that the engine publishes takes the same round, and only its copy meets the engine's rules.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import IPv4Network, ip_address
 
-from ...common.network import ADMIT_IN, BRIDGE, INTERFACES, PORTS_LINK, Endpoint, NetworkSettings, Peer, Route
+from ...common.network import ADMIT_IN, BRIDGE, PORTS_LINK, Endpoint, MachinePort, NetworkSettings, Peer, Route
+from .checks import is_address
 from .mesh import derive_mac
-from .rules import SYN, Table, format_set, list_forwardings
+from .rules import INSIDE, SYN, Table, format_set, list_forwardings
 from .view import View
 
 #: Connections from other machines have this mark, plus the number of the machine's subnet. Tailscale, netavark and
@@ -64,12 +67,26 @@ def _translate(view: View, routes: Sequence[Route]) -> Iterator[str]:
             yield f"{_match(route)} {end}"
 
 
-def _judge(view: View, routes: Sequence[Route]) -> Iterator[str]:
+def _match_firewalled(view: View, published: Mapping[str, Sequence[MachinePort]]) -> list[str]:
+    """Return the matches for those of the engine's ports for which the host's firewall decides."""
+    ports: dict[str, set[int]] = {}
+    for container, bindings in published.items():
+        targets = {(port.protocol, target) for port in view.list_firewalled(container) for target in port.targets}
+        for binding in (binding for binding in bindings if (binding.protocol, binding.target) in targets):
+            if binding.address in ("", "0.0.0.0"):
+                ports.setdefault(binding.protocol, set()).add(binding.port)
+            elif is_address(binding.address) and ":" not in binding.address:  # a program of the engine serves IPv6
+                ports.setdefault(f"ip daddr {binding.address} {binding.protocol}", set()).add(binding.port)
+    return [f"{place} dport {format_set(numbers)}" for place, numbers in sorted(ports.items())]
+
+
+def _judge(view: View, routes: Sequence[Route], firewalled: Sequence[str]) -> Iterator[str]:
     """Yield the rules for the first packets that the host's firewall has let in."""
     yield "ct state != new accept"
-    yield f"""iifname {format_set(f'"{name}"' for name in ("lo", *INTERFACES))} accept"""
+    yield f"iifname {INSIDE} accept"
     yield "ct status dnat accept"  # somebody else's rule has led it here, and would lead the others too
     yield "fib daddr type != local accept"
+    yield from (f"{match} goto admit" for match in firewalled)
     for route in routes:
         first = f"{_match(route)} {SYN}" if route.protocol == "tcp" else _match(route)
         if route.options.allow:
@@ -91,29 +108,33 @@ def _mark_arrivals(view: View) -> Iterator[str]:
         )
 
 
-def build_table(view: View, routes: Sequence[Route], mtu: int) -> Table:
+def build_table(view: View, routes: Sequence[Route], published: Mapping[str, Sequence[MachinePort]], mtu: int) -> Table:
     """Return the rules for the forwarded routes that this machine serves, and for what other machines forward to it.
 
+    :param published: the ports that the engine has published, by the addresses of their containers
     :param mtu: of the narrowest tunnel
     """
     settings, link = view.settings, f'"{PORTS_LINK}"'
     routes = list(filter(_is_for_others, routes))
     unguarded = [route for route in routes if not route.options.allow]
-    copy = [f"dup to {settings.placeholder}"] if routes else []
+    firewalled = _match_firewalled(view, published)
+    # a connection gets only one translation, so one that changes nothing keeps the engine's away
+    held = [f"iifname != {INSIDE} {match} fib daddr type local dnat ip to ip daddr" for match in firewalled]
+    copy = [f"dup to {settings.placeholder}"] if routes or firewalled else []
     clamp = f"tcp flags & (syn | rst) == syn tcp option maxseg size set {mtu - _VXLAN - _HEADERS}"
     chains = {
         "refuse": ["meta l4proto tcp reject with tcp reset", "reject"],
         "admit": [f"ip saddr {{ {settings.container_range}, {settings.service_range} }} drop", *copy, "drop"],
         # the copy has "do not fragment" set, whatever its size
         "arriving": [*_mark_arrivals(view), f'iifname "{ADMIT_IN}" meta l4proto udp ip frag-off set 0'],
-        "admitted": [f'iifname != "{ADMIT_IN}" accept', *_translate(view, routes)],
+        "admitted": [*held, f'iifname != "{ADMIT_IN}" accept', *_translate(view, routes)],
         "marking": [
             f"iifname {link} ct state new ct mark set meta mark",
             f'iifname "{BRIDGE}" {_IS_ANSWER} meta mark set ct mark'
             # The client is this machine itself. No mark keeps a packet for its own address from staying here.
             f" fib daddr type local ip daddr set {settings.placeholder}",
         ],
-        "input": list(_judge(view, routes)),
+        "input": list(_judge(view, routes, firewalled)),
         "output": [
             "ip saddr 127.0.0.0/8 accept",
             "ip daddr 127.0.0.0/8 accept",

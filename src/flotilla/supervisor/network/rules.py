@@ -15,6 +15,7 @@ from ...common.network import (
     BRIDGE,
     CLOUD_METADATA,
     ETCD_GATEWAY_PORT,
+    INTERFACES,
     MESH,
     PORTS_LINK,
     PORTS_LINK_PORT,
@@ -25,12 +26,15 @@ from ...common.network import (
 )
 from . import queries
 from .checks import is_route
+from .leases import derive_mac
 from .view import View
 
 #: Tables of their own, as docker rewrites its tables and the host may have a firewall.
 TABLE = "flotilla-network"
 _BRIDGE, _MESH, _OURS = f'"{BRIDGE}"', f'"{MESH}"', f'{{ "{BRIDGE}", "{MESH}" }}'
 _PORTS_LINK, _ALL_OURS = f'"{PORTS_LINK}"', f'{{ "{BRIDGE}", "{MESH}", "{PORTS_LINK}" }}'
+#: What arrives by these interfaces is the machine's or the network's own, or has passed a host's firewall.
+INSIDE = "{ " + ", ".join(f'"{name}"' for name in ("lo", *INTERFACES)) + " }"
 #: The mark of this process's packets that belong to no connection which the kernel is to follow.
 UNTRACKED_MARK = 0x47000000
 SYN = "tcp flags & (syn | ack | rst) == syn"
@@ -53,20 +57,16 @@ _PORTS = (
     "ip saddr @addresses drop",
     "arp saddr ip @addresses drop",
 )
-# These judge frames by their receiver, as a sender that has just started is not among the ports yet. The rules see all
-# bridges of the machine, and not every kernel can tell them which one a frame is on.
-_BETWEEN_PORTS = (
-    "oif != @interfaces accept",
-    "jump plain_frames",
-    "ip saddr != @senders drop",
-    "arp saddr ip != @senders drop",
-)
+_TO_CONTAINER = ("jump plain_frames", "ip saddr != @senders drop", "arp saddr ip != @senders drop")
+# To a group, with a tag that names no VLAN. A container's kernel takes no other tagged frame.
+_TAGGED_TO_ALL = 'meta oifkind "veth" meta iifkind "veth" @ll,7,1 1 ether type { 8021q, 8021ad } @ll,116,12 0'
 _SET_TYPES = {
     "interfaces": "iface_index",
     "owners": "iface_index . ether_addr . ipv4_addr",
     "macs": "ether_addr",
     "addresses": "ipv4_addr",
     "senders": "ipv4_addr",
+    "receivers": "ether_addr",
 }
 # The translations come before the engine's, of which a connection gets only the first.
 _HOOKS = {
@@ -287,6 +287,28 @@ def _from_container(view: View) -> Iterator[str]:
         yield f"ip daddr {format_set(hosts['ip'])} tcp dport {format_set(settings.private_ports)} goto refuse"
 
 
+def _firewalled(view: View) -> Iterator[str]:
+    """Yield the rules that drop what the engine leads to a container past the host's firewall.
+
+    They hold from before it starts. Only after that are the machine's ports known, and led through the firewall.
+    """
+    for address in sorted(view.local):
+        for port in view.list_firewalled(address):
+            ports = f"{port.target}-{port.targets[-1]}" if port.count > 1 else port.target
+            yield f"iifname != {INSIDE} ip daddr {address} {port.protocol} dport {ports} drop"
+
+
+def _guarded_ports(view: View) -> list[str]:
+    """Return the rule that keeps strangers from the ports behind guards, of services in this machine's own network."""
+    running = {endpoint.service for endpoint in view.endpoints.get(view.machine, ())}
+    services = {name for name in running & view.services.keys() if view.services[name].host_network}
+    routes = (route for network in view.applications.values() for route in network.routes) if services else ()
+    guarded = (view.resolve(route) for route in routes if route.options.guards and not route.options.admits_everybody)
+    own = (route for route in guarded if route.service in services and is_route(route))
+    ports = {port for route in own for port in (route.target, route.other_target) if port}
+    return [f"iifname != {_OURS} tcp dport {format_set(ports)} goto only_machines"] if ports else []
+
+
 def _forward(view: View) -> Iterator[str]:
     settings = view.settings
     # The tunnel takes smaller packets than the bridge, and ICMP that says so is often lost.
@@ -305,6 +327,7 @@ def _forward(view: View) -> Iterator[str]:
     yield "ct original ip daddr 127.0.0.0/8 drop"  # the engine translates it whoever has sent it
     yield f"iifname {_BRIDGE} goto from_container"
     yield f"iifname {{ {_MESH}, {_PORTS_LINK} }} oifname {_BRIDGE} accept"
+    yield "jump firewalled"
     # a published port
     yield f"oifname {{ {_BRIDGE}, {_PORTS_LINK} }} ct status dnat ip saddr != {settings.container_range} accept"
     yield "goto refuse"
@@ -326,6 +349,7 @@ def _input(view: View) -> Iterator[str]:
         yield f"udp dport {settings.port} drop"
     yield "ct state established,related accept"
     yield f"iifname != {_OURS} ip daddr {{ {settings.container_range}, {settings.service_range} }} drop"
+    yield from _guarded_ports(view)
     yield f"iifname != {_BRIDGE} accept"
     yield from _strangers(view)
     yield f"ip daddr {settings.resolver} {_DNS} {RESOLVER_PORT} accept"
@@ -345,6 +369,18 @@ def _queries(view: View) -> Iterator[str]:
         yield f"ip saddr {address} limit rate over {queries.RATE}/second burst {queries.BURST} packets drop"
 
 
+def _between_ports(view: View) -> Iterator[str]:
+    """Yield the rules that judge frames by their receiver, as a sender that has just started is not among the ports.
+
+    The receiver may not be either. The rules see all bridges of the machine, and not every kernel can tell them which
+    one a frame is on, so they know such a frame by its addresses.
+    """
+    ours = view.settings.container_range
+    for match in ("oif @interfaces", "ether daddr @receivers", f"arp saddr ip {ours}", f"arp daddr ip {ours}"):
+        yield f"{match} goto to_container"
+    yield f"{_TAGGED_TO_ALL} drop"
+
+
 def _build_bridge_table(view: View, ports: Sequence[BridgePort]) -> Table:
     addresses = {port.address for port in ports}
     sets = {
@@ -353,8 +389,10 @@ def _build_bridge_table(view: View, ports: Sequence[BridgePort]) -> Table:
         "macs": {port.mac for port in ports},
         "addresses": addresses,
         "senders": addresses.union(view.local),
+        "receivers": set(map(derive_mac, view.local)),
     }
-    return Table("bridge", {"plain_frames": _PLAIN_FRAMES, "ports": _PORTS, "between_ports": _BETWEEN_PORTS}, sets)
+    chains = {"plain_frames": _PLAIN_FRAMES, "to_container": _TO_CONTAINER, "ports": _PORTS}
+    return Table("bridge", {**chains, "between_ports": list(_between_ports(view))}, sets)
 
 
 def build_tables(view: View, ports: Sequence[BridgePort]) -> list[Table]:
@@ -369,6 +407,11 @@ def build_tables(view: View, ports: Sequence[BridgePort]) -> list[Table]:
         "callers": _callers(view),
         "delays": _delays(view),
         "queries": _queries(view),
+        "firewalled": _firewalled(view),
+        "only_machines": [
+            *(f"{family} saddr {format_set(addresses)} accept" for family, addresses in _hosts(view).items()),
+            "goto refuse",
+        ],
         "from_container": _from_container(view),
         "prerouting": [
             f"iifname {_BRIDGE} ip daddr {resolver} {_DNS} 53 dnat ip to {resolver}:{RESOLVER_PORT}",

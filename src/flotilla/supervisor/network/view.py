@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from ...common.network import (
@@ -15,13 +15,16 @@ from ...common.network import (
     ApplicationNetwork,
     AwaitedReplica,
     Endpoint,
+    MachinePort,
     NetworkService,
     NetworkSettings,
     Peer,
+    Route,
     names_for,
+    title,
 )
 from ...store.services import Announcement
-from .checks import is_within
+from .checks import is_machine_port, is_within
 
 
 @dataclass(frozen=True)
@@ -119,6 +122,20 @@ class View:
         """The services that have ports which the kernel forwards."""
         routes = (route for network in self.applications.values() for route in network.routes)
         return frozenset(route.service for route in routes if route.is_forwarded and route.service in self.services)
+
+    def resolve(self, route: Route) -> Route:
+        """Return a route to another application's service with that service. Its announcements end when etcd stalls."""
+        name = route.announced
+        for service in () if route.service else filter(None, map(self.services.get, (name, name.rpartition(".")[0]))):
+            for port in service.announce:
+                if title(service.name, service.announce, port) == name:
+                    return replace(route, service=service.name, target=port)
+        return route
+
+    def list_firewalled(self, address: str) -> list[MachinePort]:
+        """Return the ports of the local container at an address for which the host's firewall decides."""
+        service = self.services.get(self.local[address].service) if address in self.local else None
+        return list(filter(is_machine_port, service.firewalled)) if service else []
 
     @cached_property
     def callers(self) -> list[NetworkService]:
