@@ -104,6 +104,14 @@ def test_ufw_is_named_with_the_commands_that_open_its_ports(shop: Application, l
         shop.flotilla("network", "web", "db")
 
 
+def test_ufw_decides_for_the_ports_of_docker_and_podman(shop: Application, lab: Lab) -> None:
+    with changed(lab, lab.hosts[1:], UFW, "ufw --force reset"):
+        said = shop.deploy({"db": peer("db", ports=["8080:7000"], deploy={"mode": "global"})})
+        assert "connection timed out on node-02, node-03" in said
+        follow_advice(lab, said)
+        assert read_answers(shop) == [True]
+
+
 @pytest.mark.parametrize("number", [2, 3], ids=["docker", "podman"])
 def test_the_network_works_with_firewalld_which_keeps_its_ports_closed(
     shop: Application, lab: Lab, number: int
