@@ -14,6 +14,7 @@ from flotilla.messages.machine_calls import ListResources
 from flotilla.messages.machine_requests import Image
 from flotilla.messages.volumes import Volume
 from flotilla.plan import paths, replica_data
+from flotilla.plan.errors import PlanError
 from flotilla.plan.release import plan_scale
 from flotilla.spec.deployment import Deployment
 from flotilla.spec.service import Service
@@ -111,6 +112,13 @@ def test_the_git_job_says_what_becomes_of_a_mount(tmp_path, capsys):
 def test_scale_does_not_share_an_anonymous_volume():
     (error,) = scale(running(service_plan([web("/var/lib/db")]), "one"), 2).errors
     assert "the anonymous volume at /var/lib/db, which is for one replica" in error
+
+
+def test_scale_refuses_a_migration_for_that_reason_alone():
+    migration = {"name": "web", "image": "x", "once": True, "arguments": ["--name=migration"]}
+    with pytest.raises(PlanError) as refusal:
+        scale(running(service_plan([migration]), "one"), 2)
+    assert refusal.value.args == ("service web is global or a job, and has no number of replicas",)
 
 
 def exposing(port):

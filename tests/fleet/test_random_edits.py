@@ -367,7 +367,9 @@ class History:
     def scale(self):
         services = self.editor.project.services
         names = [name for name in self.had.names.values() if self.editor.can_scale(name, services[name])]
-        if names:
+        described = Deployment.from_json(self.cluster.state(self.name).release.description) or Deployment("")
+        migrations = {service.name for service in described.services if service.once}  # two would run at once
+        if names := [name for name in names if f"{self.name}-{name}" not in migrations]:
             name, count = self.random.choice(sorted(names)), self.random.randrange(4)
             self.steps.append(f"scale {name}={count}")
             if (named := self.command(operations.scale, {f"{self.name}-{name}": count}, is_ordinary=False)) is not None:

@@ -60,7 +60,7 @@ from . import (
 )
 from .claims import compute_claims
 from .data import find_metadata_errors
-from .errors import Conflict
+from .errors import Conflict, PlanError
 from .mount_lines import list_mount_lines
 from .ownership import Pending
 from .render import files, replica, units
@@ -504,8 +504,9 @@ def plan_scale(counts: Mapping[str, int], deployment: Deployment, state: Cluster
     """Plan other numbers of replicas for services of the current release, whose description is ``deployment``."""
     counted = [replace(one, replicas=counts.get(one.name, one.replicas)) for one in deployment.services]
     scaled = [one for one in replica_data.settle(counted, deployment, state) if one.name in counts]
-    errors = [f"service {one.name} is global or a job, and has no number of replicas" for one in scaled if one.alone]
-    errors += [error for one in scaled for error in replica_data.find_scale_errors(one, deployment.name)]
+    if alone := [one.name for one in scaled if one.alone]:
+        raise PlanError(*(f"service {name} is global or a job, and has no number of replicas" for name in alone))
+    errors = [error for one in scaled for error in replica_data.find_scale_errors(one, deployment.name)]
     errors += replica_data.find_database_errors(scaled, deployment, state.release.images)
     errors += [f"service {one.name}: {error}" for one in scaled for error in find_container_name_errors(one)]
     wanted = [_keep(unit) for unit in state.own_units if unit.service not in counts]
