@@ -8,6 +8,8 @@ bugfixes:
     safe, list it in ``concurrent_volumes``.
   - A renamed volume is refused also after the application was removed by empty lists.
   - The applications that a deployer with a pattern such as ``pr-*`` removes no longer push out the histories of others.
+  - A drain says when it waits for a backup, and that time does not count towards ``drain_timeout``.
+  - The refusal of a standby for volumes on two machines names the standby as its cause.
 minor_changes:
   - >-
     ``flotilla secret rm`` asks as for any other loss, and takes ``--accept-loss secret:NAME``. ``--yes`` and the module's ``absent`` work as

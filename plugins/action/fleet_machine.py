@@ -12,6 +12,8 @@ import re
 import typing as t
 from dataclasses import dataclass
 
+from ansible.utils.display import Display
+
 from ..module_utils._http_errors import printable
 from ..plugin_utils._application import ClusterAction, Values
 
@@ -21,6 +23,7 @@ from ...src.flotilla.client.relocation import Outcome, Relocation
 from ...src.flotilla.client.standbys import NoStandbyError, await_standbys, find_standbys
 from ...src.flotilla.common.unit.events import Events
 from ...src.flotilla.common.unit.records import KEPT, Machine, Unit, choose_machine, with_names
+from ...src.flotilla.deploy.reachability import await_addresses
 from ...src.flotilla.messages.errors import CtlError
 
 MACHINE_ID = "/etc/machine-id"
@@ -103,6 +106,28 @@ def failure(machine: Machine, outcome: Outcome, allow_downtime: bool) -> str:
     return f"machine {machine.id} {what}: {'; '.join(texts[:_MOST_TOLD] + more)}; {fix}{undo}"
 
 
+def _follow(
+    cluster: Cluster, relocation: Relocation, machine: Machine, machines: t.Sequence[Machine], asked: Values
+) -> dict[str, t.Any]:
+    """Wait until the change of a machine is complete, and return what that adds to the result. Raises CtlError."""
+    told = {""}
+
+    def tell(outcome: Outcome) -> None:
+        if (text := outcome.explain_wait()) not in told:
+            told.add(text)
+            Display().display(f"[{machine.name or machine.id}] {text}", stderr=True)
+
+    outcome = relocation.wait(lambda: Events(None), asked["timeout"], tell)  # a module brings no stream of events
+    if error := failure(machine, outcome, asked["allow_downtime"]):
+        raise CtlError(with_names(error, machines))
+    if asked["drained"] and asked["move_volumes"]:
+        _await_copies(cluster, machine, asked)
+    homeless = {unit: with_names(step.text, machines) for unit, step in outcome.pending.items()}
+    moved = relocation.list_applications() if asked["drained"] and not asked["allow_downtime"] else ()
+    warnings = [text for name in moved for text in await_addresses(cluster, name, seconds=asked["timeout"])]
+    return {"homeless": homeless, "warnings": warnings}
+
+
 class ActionModule(ClusterAction):
     """The action that DOCUMENTATION of the module describes."""
 
@@ -137,7 +162,8 @@ class ActionModule(ClusterAction):
             return result
         # Also when nothing changes: an earlier run may have failed, or not waited.
         keys = None if asked["drained"] is not None else list(asked["metadata"])
-        relocation = Relocation(fleet, [wanted], keys) if asked["wait"] and keys != [] else None
+        waits = asked["wait"] and keys != []
+        relocation = Relocation(fleet, [wanted], keys, list_volumes=cluster.volume_statuses) if waits else None
         if todo.metadata:
             fleet.patch_metadata(machine.id, todo.metadata)
         if todo.drain is not None:
@@ -149,10 +175,5 @@ class ActionModule(ClusterAction):
             fleet.set_drain(machine.id, True, asked["move_volumes"])  # for another try
             result["changed"] = True
         if relocation is not None:
-            outcome = relocation.wait(lambda: Events(None), asked["timeout"])  # a module brings no stream of events
-            if error := failure(wanted, outcome, asked["allow_downtime"]):
-                raise CtlError(with_names(error, machines))
-            if asked["drained"] and asked["move_volumes"]:
-                _await_copies(cluster, machine, asked)
-            result["homeless"] = {unit: with_names(step.text, machines) for unit, step in outcome.pending.items()}
+            result |= _follow(cluster, relocation, wanted, machines, asked)
         return result

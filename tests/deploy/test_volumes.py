@@ -249,6 +249,15 @@ def test_what_can_have_no_standby(more: dict[str, Any], said: str) -> None:
     assert said in service_plan([{**NOTES, "standby": "1m", **more}], reports=BOTH).errors[0]
 
 
+def test_the_refusal_of_a_standby_for_volumes_on_two_machines_names_it() -> None:
+    files = {"name": "files", "image": "x", "volumes": ["files:/f"]}
+    there = {"reports": BOTH, "volumes": [RECORD, Volume("files", "two", "shop", used=True)]}
+    assert service_plan([NOTES, files], **there).errors == []
+    error = service_plan([{**NOTES, "standby": "1m"}, files], **there).errors[0]
+    assert error.startswith("a standby needs all volumes of shop on one machine, and service ")
+    assert error.endswith("bring them together with 'flotilla volume move'")
+
+
 def test_a_standby_needs_a_second_machine_and_volumes_of_its_own() -> None:
     protected = {**NOTES, "standby": "1m"}
     assert "needs a second machine" in service_plan([protected], reports=BOTH[:1]).errors[0]

@@ -19,6 +19,8 @@ from ..common.unit.events import Events
 from ..common.unit.file import runs_once
 from ..common.unit.progress import DONE, ENDED, UNPLACED, WAITING, Goal, Patience, Progress, everywhere, fits, progress
 from ..common.unit.records import BUILT, KEPT, Machine, Unit, UnitState
+from ..messages.releases import SECTION
+from ..messages.volumes import VolumeStatus
 
 STUCK = "stuck"
 """The unit has to leave a machine, and the machine reports an error instead."""
@@ -28,17 +30,23 @@ POSSIBLE = "possible"
 GRACE = {STUCK: 10.0, POSSIBLE: 5.0}
 """Seconds that these verdicts must last until they count."""
 REPLAN_SECONDS = 10.0  # for which a unit may have no place after a machine has become available
+BACKUP_SECONDS = 5.0  # between two looks for moves that wait for a backup
 
 
 class Outcome(NamedTuple):
     """How far a change is: the names of units ``left`` on each machine that is drained, by its id, and the verdicts
     on the ``pending`` units, which have not moved or are not up, by name. ``timed_out``: the wait has ended before
-    these verdicts were final.
+    these verdicts were final. ``backups``: the applications whose volumes move only when their backup has ended.
     """
 
     left: dict[str, list[str]]
     pending: dict[str, Progress]
     timed_out: bool = False
+    backups: tuple[str, ...] = ()
+
+    def explain_wait(self) -> str:
+        """Return a sentence about the backups that a drain waits for, or ""."""
+        return f"The drain waits for the end of the backup of {', '.join(self.backups)}" if self.backups else ""
 
     def has_succeeded(self, allow_downtime: bool = False) -> bool:
         """Whether the change is complete; with ``allow_downtime`` also if units are known to stay down."""
@@ -134,6 +142,7 @@ class Relocation:
         machines: Iterable[Machine],
         keys: Collection[str] | None = None,
         name_replica: Callable[[Unit], str] = lambda _unit: "",
+        list_volumes: Callable[[], Sequence[VolumeStatus]] = tuple,
     ) -> None:
         """Call it before the change is requested: a global unit leaves no record of where it was.
 
@@ -141,7 +150,7 @@ class Relocation:
         :param keys: the metadata keys that change; None for a drain or its end
         :param name_replica: returns ``Goal.replica`` for a unit
         """
-        self._api, self._name_replica = api, name_replica
+        self._api, self._name_replica, self._list_volumes = api, name_replica, list_volumes
         self._machines = {machine.id: machine for machine in machines}
         self._keys = keys
         self._names: set[str] = set()
@@ -155,6 +164,17 @@ class Relocation:
     def name_units(self, names: Iterable[str]) -> list[str]:
         """Return what people call the units with these names. A job and its timer are one replica."""
         return list(dict.fromkeys(self._find_replica(name) or name for name in names))
+
+    def list_applications(self) -> list[str]:
+        """Return the applications of the affected units that are to run."""
+        units = (unit for name, unit in self._units.items() if name in self._names and unit.desired_state == "launched")
+        options = (option for unit in units for option in unit.options)
+        return sorted({option.value for option in options if (option.section, option.name) == (SECTION, "Group")})
+
+    def _list_backups(self, outcome: Outcome) -> tuple[str, ...]:
+        rows = self._list_volumes() if any(outcome.left.values()) and self.list_applications() else ()
+        waiting = (row.volume for row in rows if row.awaits_backup and row.volume.machine in outcome.left)
+        return tuple(sorted({volume.application or volume.name for volume in waiting}))
 
     def _look(self) -> Outcome:
         units = self._units = {unit.name: unit for unit in self._api.units()}
@@ -184,6 +204,8 @@ class Relocation:
     ) -> Outcome:
         """Waits until all units have moved and are up, until the rest will not by themselves, or for ``seconds``.
 
+        Those begin anew after a backup that a move has waited for, which may take hours.
+
         :param listen: opens the API's event stream; called once, if there is something to wait for
         :param tell: called after each look
         """
@@ -193,9 +215,14 @@ class Relocation:
         patience, events = Patience(grace), None
         before: set[str] = set()
         failed: dict[str, Progress] = {}
+        backups: tuple[str, ...] = ()
+        next_look = time.monotonic() + min(BACKUP_SECONDS, seconds)
         while True:
             outcome, now = self._look(), time.monotonic()
-            tell(outcome)
+            if now >= next_look or not any(outcome.left.values()):
+                backups, next_look = self._list_backups(outcome), now + BACKUP_SECONDS
+            end = now + seconds if backups else end
+            tell(outcome._replace(backups=backups))
             steps = outcome.pending
             if before - steps.keys():  # what has just come up may be what the others failed for want of
                 patience, failed = Patience(grace), {}
@@ -215,7 +242,7 @@ class Relocation:
             if now >= end:
                 return outcome._replace(pending={**steps, **failed}, timed_out=True)
             events = events or listen()
-            events.pause({"target", "state", "machine"}, min([end - now, *filter(None, left.values())]))
+            events.pause({"target", "state", "machine"}, min([min(end, next_look) - now, *filter(None, left.values())]))
 
     def _is_hopeless(self, name: str, failed: Mapping[str, Progress]) -> bool:
         """Whether a unit has failed, or cannot leave its machine before a peer that has failed is up elsewhere."""

@@ -324,6 +324,7 @@ class VolumeStatus:
         and has a time has started, with no check of its data
     :ivar at_risk: what would be lost with its machine, in a few words
     :ivar problems: what is wrong with it or its copies, a sentence each
+    :ivar awaits_backup: whether its move begins only when a backup has ended
     """
 
     volume: Volume
@@ -338,6 +339,7 @@ class VolumeStatus:
     verified: Mapping[str, Verdict] = field(default_factory=dict)
     at_risk: str = ""
     problems: tuple[str, ...] = ()
+    awaits_backup: bool = False
 
     @property
     def is_lost(self) -> bool:

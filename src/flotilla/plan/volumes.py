@@ -117,7 +117,9 @@ class VolumePlanner:
         if home.error:
             others = sorted({self._name_user(service, name) for name in names} - {service.name})
             beside = f", which runs beside {', '.join(others)}," if others else ""
-            self._plan.errors.append(f"service {service.name}{beside} {home.error}")
+            why = f"a standby needs all volumes of {self._deployment.name} on one machine, and "
+            error = f"service {service.name}{beside} {home.error}"
+            self._plan.errors.append(why + error if service.standby_seconds else error)
         elif pin:
             self._pin(service, names)
         elif home.machine:

@@ -20,6 +20,7 @@ from ...client.standbys import NoStandbyError, await_standbys, find_standbys
 from ...common.unit.name import is_machine_id
 from ...common.unit.progress import DONE, ENDED, FAILED, UNPLACED, WAITING, Goal, Patience, Progress, progress
 from ...common.unit.records import Machine, Unit, UnitState
+from ...deploy.reachability import await_addresses
 from ...messages.errors import CtlError, UsageError
 from ...messages.service_names import name_in_cluster
 from .show import metadata_text
@@ -60,7 +61,8 @@ def _follow_drain(session: Session, ids: list[str], draining: bool) -> Relocatio
     """Return what follows the units of machines that are about to be drained, or used again."""
     known = session.machines()
     after = [known.get(one, Machine(one, "", {}))._replace(draining=draining) for one in ids]
-    return Relocation(session.client, after, None, lambda unit: name_in_cluster(unit) if session.is_of_flotilla else "")
+    name = name_in_cluster if session.is_of_flotilla else lambda _unit: ""
+    return Relocation(session.client, after, None, name, Cluster(session).volume_statuses)
 
 
 def drain(session: Session, arguments: list[str]) -> int:
@@ -77,6 +79,7 @@ def drain(session: Session, arguments: list[str]) -> int:
     status = _wait(session, relocation)
     if not status and not session.options.on("keep-volumes"):
         status = _await_standbys(session, machines)
+    status = status or _await_addresses(session, relocation)
     if status:
         program = "flotilla" if session.is_of_flotilla else "fleetctl"
         err(f"The drain stays in effect. To end it: {program} undrain {' '.join(arguments)}")
@@ -91,6 +94,18 @@ def _await_standbys(session: Session, machines: list[str]) -> int:
         for text in await_standbys(lambda: find_standbys(cluster.volume_statuses(), machines=machines), err, seconds):
             err(f"WARNING: {text}")
     except NoStandbyError as error:
+        err(str(error))
+        return 1
+    return 0
+
+
+def _await_addresses(session: Session, relocation: Relocation) -> int:
+    """Wait until the applications whose replicas have moved answer; 1 if one does not, with the reason."""
+    try:
+        for application in relocation.list_applications():
+            for text in await_addresses(Cluster(session), application):
+                err(f"WARNING: {text}")
+    except CtlError as error:
         err(str(error))
         return 1
     return 0
@@ -127,7 +142,7 @@ class _Reporter:
         starting = [name for name, step in outcome.pending.items() if step.kind not in (UNPLACED, POSSIBLE)]
         if not lines and starting and now - self._begun >= _TELL:
             lines = [f"Waiting until they are up: {', '.join(self._relocation.name_units(starting)[:_NAMES])}"]
-        text = "\n".join(lines)
+        text = "\n".join(filter(None, [*lines, outcome.explain_wait()]))
         if text and text != self._told and now - self._told_at >= _TELL:
             self._told, self._told_at = text, now
             err(text)

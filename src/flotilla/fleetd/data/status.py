@@ -21,11 +21,13 @@ from ...messages.volumes import (
     RECORDED,
     STANDBY,
     UNMANAGED,
+    MovePhase,
     StandbyStatus,
     Volume,
     VolumeStatus,
     advise_on_loss,
 )
+from ..leader.conflicts import awaits_backup
 from ..leader.notices import Notice
 from ..leader.records import ClusterRecords
 from ..leader.verifications import judge_verification
@@ -126,6 +128,8 @@ class Statuses:
         users, is_recorded = self._users, volume.key in self._records.volumes
         units = users.list_all_users(volume)
         status = replace(self._begin(volume, RECORDED if is_recorded else GLOBAL if units else UNMANAGED), units=units)
+        if volume.move and volume.move.phase is MovePhase.PREPARING:
+            status = replace(status, awaits_backup=awaits_backup(self._records, users.of([volume])))
         if volume.copy_of and not units:
             return status
         standby, machine = self._find_standby(volume) if is_recorded else (None, "")
