@@ -19,12 +19,13 @@ from memory_store import MACHINES, MemoryStore
 from flotilla.cli.fleetctl.main import main
 from flotilla.common.config import Config, Window
 from flotilla.common.limits import Certificate, Disk, Limits, certificate_findings
+from flotilla.common.unit.file import parse_unit
 from flotilla.etcd import Status, Unreachable
 from flotilla.fleetd.maintenance import health
 from flotilla.runtime.certificate import read_certificate
 from flotilla.runtime.metrics import Metrics
 from flotilla.runtime.state_files import StateFiles
-from flotilla.store.model import decode_machine, encode_machine
+from flotilla.store.model import Assignment, decode_machine, encode_machine
 
 GIB = 2**30
 
@@ -180,7 +181,7 @@ async def test_a_container_that_stays_unhealthy_is_told(tmp_path: Path, monkeypa
         if changes:
             changes.pop(0)()
 
-    watching = asyncio.create_task(health.watch_replicas(tell, tuple, StateFiles(tmp_path)))
+    watching = asyncio.create_task(health.watch_replicas(tell, tuple, {}.get, StateFiles(tmp_path)))
     assert [await told.get() for _ in range(3)] == [(), ("the container of db@1.service is unhealthy",), ()]
     watching.cancel()
 
@@ -188,11 +189,13 @@ async def test_a_container_that_stays_unhealthy_is_told(tmp_path: Path, monkeypa
 async def test_a_replica_that_stays_unhealthy_needs_no_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(health, "REPLICA_SECONDS", 0)
     told: asyncio.Queue[tuple[str, ...]] = asyncio.Queue()
-    looks = iter([["db@1.service", "web@1.service"], ["db@1.service"]])
+    looks = iter([["shop-db@1.service", "web@1.service"], ["shop-db@1.service"]])
+    options = tuple(parse_unit("[X-Flotilla]\nGroup=shop\nService=shop-db\n"))
+    assigned = Assignment("shop-db@1.service", options, "launched")
     watching = asyncio.create_task(
-        health.watch_replicas(told.put_nowait, lambda: next(looks, []), StateFiles(tmp_path))
+        health.watch_replicas(told.put_nowait, lambda: next(looks, []), lambda _name: assigned, StateFiles(tmp_path))
     )
     first, (second,), third = [await told.get() for _look in range(3)]
     watching.cancel()
     assert first == third == ()
-    assert "db@1.service is unhealthy" in second
+    assert second.startswith("replica db-1 of shop is unhealthy, and gets no requests: 'flotilla -p shop logs db'")

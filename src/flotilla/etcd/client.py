@@ -458,7 +458,8 @@ class Etcd:
 
     async def answering(self) -> dict[str, bool]:
         """Every endpoint, and whether it answers; a refusal is an answer, too."""
-        tries = [self._post(endpoint, _STATUS, {}, self._timeout) for endpoint in self._endpoints]
+        nobody = self.as_user("", "")  # nothing here renews a token, and etcd 3.6 logs each that has expired
+        tries = [nobody._post(endpoint, _STATUS, {}, self._timeout) for endpoint in self._endpoints]
         answers = await asyncio.gather(*tries, return_exceptions=True)
         return {
             one: not isinstance(answer, e.Unreachable) for one, answer in zip(self._endpoints, answers, strict=True)

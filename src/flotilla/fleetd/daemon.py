@@ -312,6 +312,7 @@ class Daemon:
             watch_replicas(
                 lambda warnings: self.presence.tell_warnings(warnings, "replicas"),
                 lambda: self._unhealthy,
+                self.agent.wanted,
                 self.state_files,
             ),
             supervisor_client.follow_health(self._on_health),

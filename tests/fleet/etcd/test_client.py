@@ -89,6 +89,23 @@ async def test_a_watch_that_a_restarted_member_refuses_asks_for_another_token(
     assert client._token == kept
 
 
+async def test_members_are_probed_without_a_token_that_may_have_expired() -> None:
+    tokens = []
+
+    async def refuse(request: web.Request) -> web.Response:
+        tokens.append(request.headers.get("Authorization"))
+        return web.json_response({"code": 3, "message": "etcdserver: user name is empty"}, status=400)
+
+    (application := web.Application()).router.add_post("/{path:.*}", refuse)
+    async with TestServer(application) as server:
+        client = Etcd([str(server.make_url("/"))], None, 30, "engine", "secret")
+        client._token = "expired"
+        try:
+            assert ([*(await client.answering()).values()], tokens) == ([True], [None])
+        finally:
+            await client.close()
+
+
 async def answer_after_restart(request: web.Request) -> web.Response:
     """Answer as a member of etcd 3.6.14 does that has restarted at revision 2, and so has forgotten its tokens."""
     header = {"cluster_id": "1", "revision": "2"}

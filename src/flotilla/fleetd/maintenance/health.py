@@ -23,8 +23,10 @@ from ...common.config import Config
 from ...common.etcd_versions import floor_warning
 from ...common.limits import SERVED, Certificate, Limits, certificate_findings, disk_findings, quota_findings, read_disk
 from ...common.unit.records import UNHEALTHY
+from ...messages.service_names import name_replica, short_name
 from ...runtime.certificate import read_certificate
 from ...runtime.state_files import StateFiles
+from ...store.model import Assignment, Unit
 from .reboot import REQUEST
 from .upgrade_turn import held_warnings
 
@@ -79,8 +81,25 @@ def _warnings_of_units() -> Iterator[str]:
             yield from Path(path).read_text("utf-8", "replace").splitlines()
 
 
+def _describe_unhealthy(name: str, assigned: Assignment | None) -> str:
+    unit = Unit(name, assigned.options if assigned else ())
+    if not unit.application:
+        return (
+            f"the container of {name} is unhealthy, and gets no requests: 'fleetctl journal {name}' may tell why,"
+            f" 'fleetctl restart {name}' restarts it"
+        )
+    command, service = f"flotilla -p {unit.application}", short_name(unit.application, unit.mark("Service"))
+    return (
+        f"replica {name_replica(unit.application, name)} of {unit.application} is unhealthy, and gets no requests:"
+        f" '{command} logs {service}' may tell why, '{command} restart {service}' restarts it"
+    )
+
+
 async def watch_replicas(
-    tell: Callable[[tuple[str, ...]], None], list_unhealthy: Callable[[], Iterable[str]], state_files: StateFiles
+    tell: Callable[[tuple[str, ...]], None],
+    list_unhealthy: Callable[[], Iterable[str]],
+    find_assignment: Callable[[str], Assignment | None],
+    state_files: StateFiles,
 ) -> None:
     """Warn of containers that stay unhealthy, and of what units that are up have written to their file ``warning``.
 
@@ -96,11 +115,7 @@ async def watch_replicas(
         # the supervisor does not know the containers of hand-written units, for which "fleetctl announce" leaves files
         announced = (path.removeprefix(UNHEALTHY) for path in glob.glob(f"{UNHEALTHY}*"))
         units = {*list_unhealthy(), *announced} - {""}
-        unhealthy = (
-            f"the container of {unit} is unhealthy, and gets no requests: 'fleetctl journal {unit}' may tell why,"
-            f" 'fleetctl restart {unit}' restarts it"
-            for unit in sorted(units & before)
-        )
+        unhealthy = (_describe_unhealthy(unit, find_assignment(unit)) for unit in sorted(units & before))
         warnings = (*unhealthy, *_warnings_of_units())
         state_files.keep("replica-warnings", {"unhealthy": sorted(units), "warnings": warnings})
         tell(warnings)
