@@ -490,3 +490,13 @@ def test_a_volume_without_an_id_that_is_made_anew_is_not_shown_with_the_backup_o
         return Statuses(records).describe(records.found[old.key]).backup
 
     assert [show_backup(made) for made in (100, 100, 200)] == [0, 0, 200]
+
+
+def test_a_lost_clone_is_named_and_fails_no_restore(saved: Shop) -> None:
+    saved.ok("up", "-p", "preview", "--clone=shop")
+    statuses = saved.cluster.api.volumes.statuses
+    wait("its use", 600, lambda: all(one.volume.used for one in saved.cluster.run(statuses())), pause=1)
+    for names in saved.cluster.volumes.values():
+        names.discard("preview_data")
+    wait("the loss", SECONDS, lambda: "is gone" in list_rows(saved)["preview_data"]["error"], pause=0.1)
+    assert "preview has lost data, and is left out as a clone" in saved.ok("restore", "--lost", "--yes")

@@ -135,7 +135,7 @@ def _restore(context: Context, request: OperationRequest, typed: Mapping[str, st
         out(f"{context.name} is not deployed: run 'flotilla up'.")
 
 
-def _restore_lost(statuses: Sequence[VolumeStatus], restore: Callable[[str], None]) -> list[str]:
+def _restore_lost(context: Context, statuses: Sequence[VolumeStatus], restore: Callable[[str], None]) -> list[str]:
     """Restore and return each application that waits for lost data. Name those with lost data that are not deployed."""
     restored = []
 
@@ -144,6 +144,9 @@ def _restore_lost(statuses: Sequence[VolumeStatus], restore: Callable[[str], Non
         if awaited := next((one.volume.name for one in own if one.is_awaited), ""):
             if not application:
                 raise CtlError(f"{awaited} is lost, and belongs to no application: {advise_on_loss(awaited)}")
+            if not context.given_name and context.cluster.state(application).application.clone:
+                err(f"{application} has lost data, and is left out as a clone has no backup: remove it, or clone anew")
+                return
             restore(application)
             restored.append(application)
         elif application and list_lost(own):
@@ -180,7 +183,7 @@ def restore_command(context: Context) -> int:
     if given.lost:
         meant = [one for one in statuses if context.given_name in ("", one.volume.application)]
         # a second run must not end well while what the first has restored does not answer
-        started = _restore_lost(meant, restore) or _list_running(context)
+        started = _restore_lost(context, meant, restore) or _list_running(context)
     else:
         restore(context.name)
         started = [context.name]
