@@ -41,9 +41,9 @@ def has_content(container: Inspection) -> bool:
     return any(map(_is_written, _list_folders(container).values()))
 
 
-def list_handovers(old: Inspection, new: Inspection) -> list[tuple[Path, Path]]:
-    """Return each folder that the old container has written to, with the empty one that the new has in its place."""
-    had, has = _list_folders(old), _list_folders(new)
+def list_handovers(giver: Inspection, taker: Inspection) -> list[tuple[Path, Path]]:
+    """Return each folder that one container has written to, with the empty one that the other has in its place."""
+    had, has = _list_folders(giver), _list_folders(taker)
     pairs = ((folder, has[target]) for target, folder in had.items() if target in has)
     return [(source, target) for source, target in pairs if _is_written(source) and not any(target.iterdir())]
 
