@@ -10,6 +10,7 @@ bugfixes:
   - The applications that a deployer with a pattern such as ``pr-*`` removes no longer push out the histories of others.
   - A drain says when it waits for a backup, and that time does not count towards ``drain_timeout``.
   - The refusal of a standby for volumes on two machines names the standby as its cause.
+  - '``fleetctl status`` masks the secrets that a health check or a program has printed.'
 minor_changes:
   - >-
     ``flotilla secret rm`` asks as for any other loss, and takes ``--accept-loss secret:NAME``. ``--yes`` and the module's ``absent`` work as

@@ -52,6 +52,18 @@ async def whole(etcd: tuple[Etcd, Keys], request: Request) -> Answer:
     return Answer(text, code)
 
 
+async def test_a_status_is_masked_before_it_leaves_its_machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "systemctl").write_text("#!/bin/sh\necho 'Status: its check exits with 1: canary/1'\nexit 3\n")
+    (tmp_path / "systemctl").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    monkeypatch.setattr(remote_exec, "CHUNK", 8)
+    executor = Executor(None, Keys("/"), ME)
+    executor.mask = lambda name, text: asyncio.sleep(0, text.replace("canary/1", f"a secret of {name}"))
+    answers = [answer async for answer in executor._answers(Request("status", "u.service"))]
+    assert "".join(answer.text for answer in answers) == "Status: its check exits with 1: a secret of u.service\n"
+    assert answers[-1].code == 3
+
+
 async def test_status_and_its_exit_code(etcd: tuple[Etcd, Keys]) -> None:
     answer = await whole(etcd, Request("status", "u.service"))
     assert answer == Answer("status --full --no-pager -- u.service\n", 3)

@@ -218,6 +218,7 @@ class Daemon:
         self.peers.giver = self.giver = Giver(self.agent, state_files, ttl)
         self.executor.read_promise, self.leader.promises.ask = self.giver.count_left, self.registry.ask
         self.presence.list_running = self.agent.fence.list_spared
+        self.executor.mask = self.systemd.mask
         self.executor.before_restart = self.agent.volumes.refusal
         self.executor.after_restart = self.agent.publish_now
         tell = (self.presence.tell_warnings, self.presence.tell_certificates_end)

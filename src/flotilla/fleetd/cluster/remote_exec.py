@@ -200,6 +200,8 @@ class Executor:
         """Returns why the unit with this name must not be restarted, or ""."""
         self.after_restart: Callable[[str], Awaitable[None]] | None = None
         """Brings the state of the unit with this name up to date in etcd."""
+        self.mask: Callable[[str, str], Awaitable[str]] = lambda _name, text: asyncio.sleep(0, text)
+        """Returns a text about the unit with this name without the secrets of its application."""
         self.read_promise: Callable[[str], float] | None = None
         """Answers :class:`ReadPromise` for an application."""
         self.faults: Mapping[str, str] = {}
@@ -274,6 +276,13 @@ class Executor:
             return
         service = self._services().get(request.unit) or service_of(request.unit)  # parts are not among them
         async with aclosing(run(request, service)) as answers:
+            if request.what == "status":  # it quotes health checks and the log, and a secret may span two pieces
+                pieces = [answer async for answer in answers]
+                text = await self.mask(request.unit, "".join(piece.text for piece in pieces))
+                for start in range(0, len(text), CHUNK // 4):  # a character has up to four bytes
+                    yield Answer(text[start : start + CHUNK // 4])
+                yield Answer("", pieces[-1].code)
+                return
             async for answer in answers:
                 is_restarted = request.what == "restart" and answer.code == 0
                 yield await self._confirm_restart(request.unit, answer) if is_restarted else answer
