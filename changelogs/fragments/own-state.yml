@@ -7,6 +7,10 @@ minor_changes:
   - flotilla restore - on a new cluster it asks for the variables of ``backup``, and keeps them as secrets. Three commands undo a total loss.
 bugfixes:
   - disaster_recovery.yml - a second run restored etcd and the backups again, over what services had written. It now goes on with what is still lost.
+security_fixes:
+  - >-
+    A restore of etcd brought back removed access keys. Machines now remember the keys that are removed from this version on, and remove them
+    again. ``disaster_recovery.yml``, whose machines are new, names the keys that are valid.
 breaking_changes:
   - >-
     etcd_restore.yml - if units would stop or go back to an older version, it names them and changes nothing. Add ``-e fleet_accept_registry=true``

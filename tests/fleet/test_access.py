@@ -135,7 +135,7 @@ def test_an_open_stream_ends_with_its_key(shop: Shop, keys: Keys, monkeypatch: p
             shop.ok("access", "rm", "bob")
         elif cause == "unconfirmed":
             monkeypatch.setattr(store, "UNCONFIRMED_SECONDS", 0)
-            monkeypatch.setattr(store.AccessStore, "_read", AsyncMock(side_effect=EtcdError("no leader")))
+            monkeypatch.setattr(store.AccessStore, "read_with_revision", AsyncMock(side_effect=EtcdError("no leader")))
         begun = time.monotonic()
         with pytest.raises((ConnectionError, ssl.SSLError, IncompleteRead)):
             stream.read()

@@ -40,6 +40,7 @@ from ..store.presence import LeaseLost, Presence, booted
 from ..store.services import LEASE_SECONDS, ServiceRegistry
 from . import fence_command
 from .access.expiry import KeyUses
+from .access.removed_keys import keep_keys_removed
 from .agent.agent import Agent
 from .agent.job_runs import JobRuns
 from .agent.promises import Giver, Holder
@@ -306,6 +307,7 @@ class Daemon:
             self._keep_systemd(),
             self._feed_watchdog(),
             self.cluster_guard.run(),
+            keep_keys_removed(self.registry.etcd, self.keys, self.state_files.open_lasting("access")),
             self.presence.run(),
             *self.agent.jobs(),
             self.services.run(),

@@ -59,7 +59,8 @@ class AccessStore:
         self._open: dict[Callable[[], None], Key] = {}
         self._guard: asyncio.Task[None] | None = None
 
-    async def _read(self) -> tuple[AccessList, int]:
+    async def read_with_revision(self) -> tuple[AccessList, int]:
+        """Return the list, and the revision of etcd at which it was read."""
         listing = await self._etcd.range(self._key)
         if not listing.kvs:
             return AccessList(), listing.revision
@@ -69,7 +70,7 @@ class AccessStore:
 
     async def read(self) -> AccessList:
         """Return the list as a quorum of etcd has it now."""
-        return (await self._read())[0]
+        return (await self.read_with_revision())[0]
 
     async def write(self, access: AccessList) -> bool:
         """Store a list unless the stored one has another revision; returns whether it is stored."""
@@ -101,7 +102,7 @@ class AccessStore:
             try:
                 async with asyncio.timeout(RECHECK_SECONDS):
                     before = dict(self._open)  # a request that begins meanwhile may have a newer key
-                    access, revision = await self._read()
+                    access, revision = await self.read_with_revision()
                 confirmed = time.monotonic()
                 self._abort_invalid(access, before)
                 await wait_at_most(RECHECK_SECONDS, e.await_change(self._etcd, self._key, revision))
