@@ -199,6 +199,10 @@ def follow_guide(tmp_path: Path) -> Iterator[Reader]:
         texts |= {f"node-{number}": host for number, host in enumerate(lab.hosts, 1)}
         texts |= {"s3:https://storage.example/backups": backups.settings["target"]}
         texts |= dict.fromkeys(("https://chat.example", "https://monitor.example"), hooks)
+        # Debian's etcd, which stands in for the release, gets a notice after a while, and with any notice status fails
+        texts["$ flotilla status"] = (
+            "$ flotilla status || test \"$(flotilla status | grep ^- | cut -c-10)\" = '- etcd 3.4'"
+        )
         reader = Reader(lab, user, authority, texts)
         has_image = False
         for kind, block in BLOCKS:
