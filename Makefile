@@ -216,6 +216,10 @@ test-healing: venv apt-lists base ## sick machines, replicas that fail, routes' 
 bench-healing: venv base ## idle processor time beside 051072ef, Swarm with a sick docker, and faults at load 30 (LOAD_MINUTES=60)
 	@$(BIN)/python tests/bench/bench_healing.py
 
+.PHONY: bench-files
+bench-files: venv ## what a project folder of 39 MB costs fleetd, etcd and another application
+	@PYTHONPATH=.collections $(BIN)/python tests/bench/bench_files.py
+
 .PHONY: bench-volumes
 bench-volumes: venv base ## PostgreSQL with 1 GB under writes: what a standby costs, moves, clones and failovers
 	$(BIN)/pytest -s tests/bench/bench_volumes.py

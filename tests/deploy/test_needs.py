@@ -75,7 +75,7 @@ def list_sections(kind: Any) -> Iterator[type]:
         return
     yield kind
     for name, inner in annotations_of(kind).items():
-        if name in needs.RULES[kind] and name not in ("devices", "ports", "trees"):
+        if name in needs.RULES[kind] and name not in ("devices", "ports", "trees", "pieces"):
             yield from list_sections(inner)
 
 

@@ -23,7 +23,7 @@ from flotilla.common.network import NO_NETWORK, Peer
 from flotilla.common.unit.file import serialize
 from flotilla.common.unit.name import expand
 from flotilla.common.unit.records import FILES
-from flotilla.fleetd.releases import history, removal
+from flotilla.fleetd.releases import history, pieces, removal
 from flotilla.fleetd.releases.admission import Admission
 from flotilla.fleetd.releases.store import ReleaseStore
 from flotilla.messages.errors import RejectedError
@@ -33,8 +33,9 @@ from flotilla.messages.releases import DEPLOYED
 from flotilla.messages.verdict import Finding, Verdict
 from flotilla.messages.volumes import Volume
 from flotilla.plan.errors import PlanError
+from flotilla.spec.project_files import encode_content
 from flotilla.spec.replica import ReplicaSpec
-from flotilla.spec.request import ReleaseRequest
+from flotilla.spec.request import PieceUpload, ReleaseRequest
 from flotilla.store import model
 
 MACHINES = tuple(letter * 32 for letter in "abc")
@@ -188,6 +189,11 @@ class InstantCluster(Cluster):
 
     def store_files(self, application, files):
         """Only machines would read them, to try a repository; the release stores its own."""
+
+    def store_pieces(self, application, contents):
+        for tree, name, content in contents:
+            upload = PieceUpload(tree, name, encode_content(content))
+            self._runner.run(pieces.receive(self.store.files, application, upload))
 
     def label(self, labels):
         """No unit is placed by its labels."""

@@ -19,7 +19,7 @@ from typing import Any
 
 from flotilla.etcd import KV, Compacted, EtcdError, Json, RangeResult, TxnResult, Unreachable, WatchEvent, prefix_end
 from flotilla.etcd.client import Cluster
-from flotilla.etcd.messages import INVALID, MAX_TXN_OPS
+from flotilla.etcd.messages import INVALID, MAX_TXN_OPS, Status
 from flotilla.store.files import Cipher, FileStore
 from flotilla.store.keys import Keys
 
@@ -72,6 +72,7 @@ class Server:
     history: list[WatchEvent] = field(default_factory=list)
     """Every change there was, also of revisions that are compacted."""
     compacted: int = 0
+    quota: int = 2**31
     leases: dict[int, _Lease] = field(default_factory=dict)
     ended: dict[int, float] = field(default_factory=dict)
     """When each lease ended that is no more."""
@@ -232,6 +233,12 @@ class MemoryEtcd:
 
     async def answering(self) -> dict[str, bool]:
         return {"https://memory": not self.down}
+
+    async def status(self) -> Status:
+        """In use are the bytes of the values that exist or are not compacted yet."""
+        recent = {event.kv for event in self.server.history if event.kv and event.revision > self.server.compacted}
+        size = sum(len(kv.value) for kv in recent.union(self.server.keys.values()))
+        return Status("3.7.5", size, size, self.server.quota)
 
     async def get(self, key: str) -> KV | None:
         result = await self.range(key)

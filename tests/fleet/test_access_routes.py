@@ -45,6 +45,7 @@ OF_VIEWERS = {
 OF_DEPLOYERS = {
     *("GET /applications/{name}/releases/{number}", "PATCH /applications/{name}/releases/{number}"),
     *("GET /applications/{name}/secrets", "PATCH /applications/{name}/secrets", "PUT /applications/{name}/files"),
+    "PUT /applications/{name}/pieces",
     *("POST /applications/{name}/plan", "POST /applications/{name}/releases", "GET /backups", "GET /operations"),
     *("POST /operations", "POST /inventory", "POST /machine-requests", "PATCH /machines", "GET /streams"),
     *("PUT /units/{name}", "POST /units/{name}/restart", "POST /units/{name}/start", "DELETE /volumes"),

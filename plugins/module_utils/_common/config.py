@@ -232,6 +232,11 @@ def name_audit_prefix(prefix: str) -> str:
     return f"/flotilla/audit{prefix}"
 
 
+def name_pieces_prefix(prefix: str) -> str:
+    """Return the prefix of the large project files of the fleet whose other keys have this one."""
+    return f"/flotilla/pieces{prefix}"
+
+
 def host_and_port(key: str, text: str) -> tuple[str, int] | None:
     """``HOST:PORT`` or ``[IPV6]:PORT``; "" is none."""
     parts = re.fullmatch(r"(?:\[([0-9A-Fa-f:.]+)\]|([^][:\s]*)):([0-9]{1,5})", text)

@@ -181,9 +181,11 @@ def roles(
     """
     normal = config.normal_prefix(prefix)
     own = [_role(machine_role(one), normal, (key.format(id=one) for key in MACHINE)) for one in sorted(machines)]
+    pieces = {"access": "read", "key": config.name_pieces_prefix(normal), "prefix": True}
     for item in own:
-        item["permissions"] += [APPLICATIONS, *([UNITS] if units else [])]
+        item["permissions"] += [pieces, APPLICATIONS, *([UNITS] if units else [])]
     api = _role("fleet-api", normal, API)
+    api["permissions"].append({**pieces, "access": "readwrite"})
     api["permissions"].append({**APPLICATIONS, "access": "write"})  # it removes the keys of a clone
     api["permissions"] += [REBOOT, {"access": "readwrite", "key": config.name_audit_prefix(normal), "prefix": True}]
     return [_role("fleet-engine", normal, ENGINE), api, *own]

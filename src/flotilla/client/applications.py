@@ -27,6 +27,7 @@ T = TypeVar("T")
 Json = dict[str, Any]
 
 _FILES_BYTES = 900_000  # of one request; the API takes 1 MiB
+_PIECES_AT_ONCE = 20  # the transport of a playbook holds them several times in a machine's memory
 _PLAN_SECONDS = 600.0  # for files on a slow line, and for the preflight on many machines
 _JOB_SECONDS = 7 * 86400.0  # the machine ends a job at its own limit
 _ASKED_AT_ONCE = 10  # for the timeout: fleetd asks many machines in several rounds
@@ -67,6 +68,19 @@ class FileContent(Protocol):
     def mode(self) -> str: ...
     @property
     def versioned(self) -> bool: ...
+
+
+class PieceContent(NamedTuple):
+    """A piece of the archive of one of a deployment's trees."""
+
+    tree: str
+    name: str
+    content: bytes
+
+
+def _piece_request(application: str, piece: PieceContent) -> Request:
+    body = {"tree": piece.tree, "name": piece.name, "content": base64.b64encode(piece.content).decode()}
+    return Request("PUT", f"/applications/{application}/pieces", body, _PLAN_SECONDS)
 
 
 def _file_requests(application: str, files: Sequence[FileContent]) -> Iterator[Request]:
@@ -178,6 +192,11 @@ class Cluster:
 
     def store_files(self, application: str, files: Sequence[FileContent]) -> None:
         self._send(*_file_requests(application, files))
+
+    def store_pieces(self, application: str, pieces: Sequence[PieceContent]) -> None:
+        """Store pieces for a release that is about to name them. This takes several exchanges."""
+        for start in range(0, len(pieces), _PIECES_AT_ONCE):
+            self._send(*(_piece_request(application, piece) for piece in pieces[start : start + _PIECES_AT_ONCE]))
 
     def list_secrets(self, application: str) -> Sequence[SecretInfo]:
         return _decoded(SecretList, self._send(Request("GET", f"/applications/{application}/secrets"))[0]).secrets

@@ -47,6 +47,7 @@ from .follow import (
     submit,
 )
 from .image_supply import ImageOptions, ImageSupply, make_inspection
+from .pieces import Pieces
 from .reachability import await_addresses, list_untried, try_addresses
 from .takeover import taking_over
 
@@ -192,6 +193,7 @@ class _Run:
         image_options = ImageOptions(options.dry_run, options.pull, options.builder, options.rebuild)
         self._images = ImageSupply(self._draft, cluster, self._state, reports, image_options, observer.note)
         self._other_changes: list[str] = []
+        self._pieces = Pieces(self._name)
         self._request = options.make_request(self._state)
         running = {unit.service for unit in self._state.own_units}
         staying = {name for name in running if not options.policy.removes_orphan(short_name(self._name, name))}
@@ -241,7 +243,8 @@ class _Run:
             raise RefusedError(private.errors)
         warnings = [*warnings, *private.warnings]
         # builds have paths and arguments that only this computer needs
-        deploy = Deploy(replace(deployment, builds=()), tuple(pins.values()), self._options.probe_image)
+        deployment = self._pieces.take_from(replace(deployment, builds=()))
+        deploy = Deploy(deployment, tuple(pins.values()), self._options.probe_image)
         deploy = replace(deploy, clone=self._options.clone, only=tuple(self._only))
         deploy = replace(deploy, inactive=tuple(self._inactive), checkout=self._checkout)
         plan = fetch_plan(self._cluster, self._name, replace(self._request, deploy=deploy))
@@ -297,6 +300,7 @@ class _Run:
                 return follow(self._cluster, state.application, active.number, self._observer, self._options.wait)
             return None
         self._check_backups(deploy.deployment, plan)
+        self._pieces.send(self._cluster, plan.new_files, self._observer.note)
         if takeover:
             self._observer.note(f"Stopping docker compose's containers on {takeover.host}, and copying their data")
             deploy = replace(deploy, taken_over=takeover)

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Writes and watches that take more than one request."""
+"""Reads, writes and watches that take more than one request."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing
 
 from . import messages as e
-from .client import Etcd, backoff
+from .client import PAGE, Etcd, backoff
 from .messages import Json
 
-__all__ = ["await_change", "follow", "write"]
+__all__ = ["await_change", "follow", "read_around", "write"]
 
 log = logging.getLogger(__name__)
 
@@ -22,6 +22,18 @@ async def write(client: Etcd, operations: Sequence[Json]) -> None:
     """Any number of operations, in as many transactions as etcd wants for them."""
     for start in range(0, len(operations), e.MAX_TXN_OPS):
         await client.txn([], operations[start : start + e.MAX_TXN_OPS])
+
+
+async def read_around(client: Etcd, prefix: str, skipped: str) -> e.RangeResult:
+    """Return all keys with a prefix at one revision, but for those with the longer prefix ``skipped``."""
+    kvs, revision = list[e.KV](), 0
+    for start, end in ((prefix, skipped.encode()), (e.prefix_end(skipped).decode(), e.prefix_end(prefix))):
+        while start:
+            page = await client.range(start, end, PAGE, revision)
+            kvs += page.kvs
+            revision = revision or page.revision
+            start = kvs[-1].key + "\0" if len(page.kvs) == PAGE else ""
+    return e.RangeResult(revision, tuple(kvs))
 
 
 async def await_change(client: Etcd, prefix: str, revision: int) -> None:

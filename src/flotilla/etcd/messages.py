@@ -122,7 +122,7 @@ def key_range(key: str, end: bytes = b"") -> Json:
     return {"key": b64(key), "range_end": b64(end)} if end else {"key": b64(key)}
 
 
-def op_put(key: str, value: str, lease: int = 0) -> Json:
+def op_put(key: str, value: str | bytes, lease: int = 0) -> Json:
     request: Json = {"key": b64(key), "value": b64(value)}
     if lease:
         request["lease"] = str(lease)

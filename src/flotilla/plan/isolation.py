@@ -244,4 +244,5 @@ def isolate(deployment: Deployment, name: str, clone: Clone) -> tuple[Deployment
     if isolation.errors:
         raise PlanError(*dict.fromkeys(isolation.errors))
     unused = sorted({*clone.allow} - isolation.allowed - {*PERMISSIONS})
-    return Deployment(name, services, proxies, uncopied=deployment.uncopied, trees=deployment.trees), unused
+    isolated = Deployment(name, services, proxies, uncopied=deployment.uncopied)
+    return replace(isolated, trees=deployment.trees, pieces=deployment.pieces), unused

@@ -71,6 +71,7 @@ def keep_others(deploy: Deploy, old: Deployment, policy: Policy) -> tuple[Deploy
         services=services,
         proxies=[proxy for proxy in proxies if proxy.listen],
         trees={name: entries for name, entries in new.trees.items() if name in trees},
+        pieces={name: pieces for name, pieces in new.pieces.items() if name in trees},
         external_volumes=sorted({*new.external_volumes, *old.external_volumes}),
     )
     return merged, kept

@@ -14,11 +14,12 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from ..common.unit.records import FILE_MAX
 from ..messages.machine_calls import ListResources
 from ..messages.machine_requests import MachineReport
 from ..messages.releases import ClusterState
 from ..spec.deployment import Deployment
-from ..spec.project_files import FILE, TREE_NAME, ProjectFiles, find_tree_error
+from ..spec.project_files import FILE, PIECE_NAME, PIECES_MAX, TREE_NAME, Piece, ProjectFiles, find_tree_error
 from ..spec.service import Service
 
 
@@ -59,7 +60,9 @@ def _find_service_errors(service: Service, deployment: Deployment) -> Iterator[s
     mounted = {one.source for one in service.config.volumes if not one.source.startswith("/")}
     for one in service.project_files:
         files = {entry.path for entry in deployment.trees.get(one.tree, ()) if entry.kind == FILE}
-        if (one.tree or not one.volume) and (not deployment.trees.get(one.tree) or one.file not in {"", *files}):
+        is_sent = deployment.trees.get(one.tree) and one.file in {"", *files}
+        # what pieces hold is judged once they have arrived
+        if (one.tree or not one.volume) and not (is_sent or one.tree in deployment.pieces):
             yield f"the content of {one.source} is missing from the request: send it in trees"
         if one.volume not in mounted if one.volume else not one.target.startswith("/") or ":" in one.target:
             yield f'{one.source} is mounted at "{one.target or one.volume}": give an absolute path without ":"'
@@ -72,10 +75,28 @@ def _find_service_errors(service: Service, deployment: Deployment) -> Iterator[s
         yield f"overwrite_files holds {path}, which is none of its writable paths in the project: {hint}"
 
 
+def _are_pieces(pieces: Sequence[Piece]) -> bool:
+    """Return whether these can be the pieces of an archive."""
+    return 0 < len(pieces) == len({piece.name for piece in pieces}) and all(
+        PIECE_NAME.fullmatch(piece.name) and 0 < piece.size <= FILE_MAX for piece in pieces
+    )
+
+
+def _find_size_errors(deployment: Deployment) -> Iterator[str]:
+    """Yield an error if a deployment's ``pieces`` are too large together."""
+    if (size := sum(piece.size for pieces in deployment.pieces.values() for piece in pieces)) > PIECES_MAX:
+        limit = f"{size / 1e6:.1f} MB, and {PIECES_MAX // 10**6} are allowed"
+        yield f"the files of {deployment.name} have {limit}: put the large ones into an image or a volume"
+
+
 def find_errors(deployment: Deployment) -> Iterator[str]:
     """Yield what is wrong with the project's files in a deployment whose services are valid otherwise."""
     for name, entries in deployment.trees.items():
         if error := find_tree_error(entries) if TREE_NAME.fullmatch(name) else "its name is invalid":
             yield f"the project's file or folder {name!r} cannot be stored: {error}"
+    for name, pieces in deployment.pieces.items():
+        if name in deployment.trees or not TREE_NAME.fullmatch(name) or not _are_pieces(pieces):
+            yield f"the project's file or folder {name!r} cannot be stored: its name or its pieces are invalid"
+    yield from _find_size_errors(deployment)
     for service in deployment.services:
         yield from (f"service {service.name}: {text}" for text in _find_service_errors(service, deployment))

@@ -17,7 +17,7 @@ from ..common.unit.records import FILES
 from ..messages.errors import VersionError
 from ..messages.protection import without_credentials
 from . import keys
-from .project_files import Entry
+from .project_files import Entry, Piece
 from .protection import BackupSettings, VerifySettings
 from .proxy import Proxy
 from .service import Service
@@ -64,6 +64,7 @@ class Deployment:
     :ivar external_volumes: names of volumes that somebody else has made, and that are never removed
     :ivar uncopied: for each volume that stands for a folder with files which cannot be brought to it, the error
     :ivar trees: the contents of its services' ``project_files``, by name
+    :ivar pieces: in place of a large tree, the pieces of its archive, whose contents are sent apart
     :ivar checkout: the owner and the mode that these have in place of those of the project's folder
     :ivar backup_file: the path of the cluster's file with the repository and its password; the planner adds it
     """
@@ -79,6 +80,7 @@ class Deployment:
     verify: VerifySettings | None = None
     backup_file: str = ""
     checkout: Entry | None = None
+    pieces: Mapping[str, Sequence[Piece]] = field(default_factory=dict, repr=False)
 
     @property
     def backup_settings(self) -> str:
@@ -117,7 +119,8 @@ class Deployment:
             ssh_key="",
             host_key="",
         )
-        record = codec.encode(replace(self, services=services, proxies=proxies, builds=(), trees={}, backup=backup))
+        bare = replace(self, builds=(), trees={}, pieces={})
+        record = codec.encode(replace(bare, services=services, proxies=proxies, backup=backup))
         return json.dumps({key: value for key, value in record.items() if key != "uncopied"}, sort_keys=True)
 
     @staticmethod

@@ -20,13 +20,18 @@ from typing import NamedTuple
 from ..common.unit.records import FILE_MAX
 
 FILE, FOLDER, LINK = "file", "folder", "link"
-#: The limits of one mounted file or folder. etcd keeps those of ten releases, and machines have them in memory.
+#: The limits of one mounted file or folder. Machines have them in memory.
 ENTRIES_MAX, BYTES_MAX = 10_000, 40_000_000
+#: Bytes of an archive whose tree is sent in the request. A larger one is sent as pieces, if the cluster lacks them.
+INLINE_MAX = 64_000
+#: Bytes of all pieces of a release.
+PIECES_MAX = 60_000_000
 #: How many names a path may have. Trees are read by recursion.
 DEPTH_MAX = 100
 #: The bits of a mode that are kept: all but setuid and setgid, which the supervisor's sandbox does not let it set.
 MODE_BITS = 0o1777
 TREE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9-]{0,79}")
+PIECE_NAME = re.compile(r"(?:top|[0-9a-f]{16})\.[0-9]{1,3}")
 # the other surrogates stand for bytes that are not UTF-8
 _NOT_IN_NAMES = re.compile(r"[\x00\ud800-\udc7f\udd00-\udfff]")
 
@@ -61,7 +66,7 @@ class ProjectFiles:
     """A tree that a service's containers see: in a volume that they mount, or else read-only at ``target``.
 
     :ivar source: as the compose file names it
-    :ivar tree: its key in ``Deployment.trees``; "" if the project has nothing to put into the volume
+    :ivar tree: its key in ``Deployment.trees`` or ``pieces``; "" if the project has nothing to put into the volume
     :ivar file: the tree's only file, if the source is a file and no folder
     :ivar is_data: whether the volume counts as data before a container has written to it
     """
@@ -82,6 +87,15 @@ class ProjectFiles:
     """Whether an edit in the project replaces a file that a container has changed."""
     is_concurrent: bool = False
     """Whether two containers of a replica may write to the volume at once."""
+
+
+@dataclass(frozen=True)
+class Piece:
+    """A piece of a tree's archive, without its content. ``digest`` is the SHA-256 of that, and ``size`` its bytes."""
+
+    name: str
+    digest: str
+    size: int
 
 
 class Stat(NamedTuple):
@@ -119,10 +133,15 @@ def pack(entries: Sequence[Entry]) -> Iterator[tuple[str, bytes]]:
             yield f"{name}.{start // FILE_MAX}", bytes(run[start : start + FILE_MAX])
 
 
+def read_listing(line: bytes) -> dict[str, Stat]:
+    """Return the entries in the first line of an archive, by path."""
+    return {path: Stat(*row) for path, row in json.loads(line).items()}
+
+
 def unpack(archive: bytes) -> tuple[dict[str, Stat], dict[str, memoryview]]:
     """Return what the joined pieces of :func:`pack` hold: each entry and its content, by its path."""
     end = archive.index(b"\n") + 1
-    listing, contents = {path: Stat(*row) for path, row in json.loads(archive[:end]).items()}, {}
+    listing, contents = read_listing(archive[:end]), {}
     for path, one in listing.items():
         contents[path], end = memoryview(archive)[end : end + one.size], end + one.size
     return listing, contents

@@ -15,7 +15,7 @@ from ..messages.releases import Clone, ImagePin
 from ..messages.takeover import Takeover
 from .deployment import Deployment
 
-#: Bytes of a request as JSON, with the contents of all files.
+#: Bytes of a request as JSON, with the contents of all files but its deployment's ``pieces``.
 REQUEST_MAX = 64 * 2**20
 #: Its texts, commas and opening brackets. Each may take a hundred times its size in memory once it is decoded.
 REQUEST_TOKENS_MAX = 1_000_000
@@ -74,6 +74,15 @@ class Deploy:
     only: tuple[str, ...] = ()
     inactive: tuple[str, ...] = ()
     checkout: Checkout | None = None
+
+
+@dataclass(frozen=True)
+class PieceUpload:
+    """The body of ``PUT /applications/NAME/pieces``: one of a deployment's ``pieces``, with its content in base64."""
+
+    tree: str
+    name: str
+    content: str = field(repr=False)
 
 
 @dataclass(frozen=True)

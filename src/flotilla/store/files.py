@@ -7,17 +7,21 @@ A file is ``GROUP/NAME@VERSION``, or ``GROUP/NAME`` when it has one content at a
 path, :data:`FILES` with that behind it; with ``GROUP/`` alone it gets all of the group. The version is made of the
 content with the cluster's key: another content is another path and so another unit, and nobody can guess it by that.
 A content keeps its version when the key is rotated, so that no unit restarts for it.
+
+The pieces of large project files are versioned files too, but are stored apart: each as a small record, which listings
+read, and its content, which is only ever read by its key. Earlier versions have stored them like all other files.
 """
 
 from __future__ import annotations
 
 import base64
-import binascii
 import contextlib
+import hashlib
 import hmac
 import json
 import os
 import re
+import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -26,12 +30,14 @@ from .. import etcd as e
 from ..common.unit.records import FILE_MAX, FILES
 from .file_key import KEY, derive_key, to_key
 from .keys import Keys
+from .model import decode_record, encode_record
 
 _PART = r"[A-Za-z0-9][A-Za-z0-9_.-]{0,127}"
 _VERSION = r"@[0-9a-f]{16}"
 _NAME = re.compile(rf"{_PART}/{_PART}(?:{_VERSION})?")
 _REFERENCE = re.compile(rf"{FILES}/({_PART}/(?:{_PART}(?:{_VERSION})?)?)")
 _MODE = re.compile(r"0?[0-7]{3}")
+_PIECE_MODE = "0400"
 
 
 class FileError(Exception):
@@ -45,6 +51,19 @@ class File:
     name: str
     content: bytes
     mode: str = "0444"
+
+
+@dataclass(frozen=True)
+class StoredPiece:
+    """The record of a piece.
+
+    :ivar time: when it was stored, in seconds since the epoch
+    :ivar sealed_digest: the SHA-256 of its content, encrypted, as it would confirm a guess
+    """
+
+    size: int
+    time: int
+    sealed_digest: str
 
 
 def references(text: str) -> frozenset[str]:
@@ -117,13 +136,27 @@ class Cipher:
         """Return a key for another purpose, which is the same on all machines and tells nothing of this one."""
         return derive_key(self._keys()[0], purpose)
 
-    def seal(self, file: File) -> str:
-        """What etcd gets. The name and mode are part of it: nobody can pass it off as another file."""
+    def encrypt(self, file: File) -> bytes:
+        """Return a file's content encrypted. The name and mode are part of it: nobody can pass it off as another."""
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # only who uses files pays for it
 
         nonce = os.urandom(12)
-        data = nonce + AESGCM(self._keys()[0]).encrypt(nonce, file.content, f"{file.name}\0{file.mode}".encode())
-        return json.dumps({"data": base64.b64encode(data).decode(), "mode": file.mode}, sort_keys=True)
+        return nonce + AESGCM(self._keys()[0]).encrypt(nonce, file.content, f"{file.name}\0{file.mode}".encode())
+
+    def decrypt(self, name: str, mode: str, data: bytes) -> tuple[File, bool]:
+        """Return the file of :meth:`encrypt`, and whether its key is not the current one. Raises FileError."""
+        from cryptography.exceptions import InvalidTag
+        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+        for number, key in enumerate(self._keys()):
+            with contextlib.suppress(ValueError, InvalidTag):
+                content = AESGCM(key).decrypt(data[:12], data[12:], f"{name}\0{mode}".encode())
+                return File(name, content, mode), number > 0
+        raise FileError(f"file {name} was not encrypted with this cluster's key: deploy it again")
+
+    def seal(self, file: File) -> str:
+        """Return the encrypted file with its mode, as JSON."""
+        return json.dumps({"data": base64.b64encode(self.encrypt(file)).decode(), "mode": file.mode}, sort_keys=True)
 
     def open(self, name: str, value: bytes) -> File:
         """The file that etcd holds as this value. Raises :class:`FileError` when no key of this machine fits."""
@@ -131,18 +164,12 @@ class Cipher:
 
     def open_with_age(self, name: str, value: bytes) -> tuple[File, bool]:
         """Like :meth:`open`, and also whether the value was encrypted with another key than the current one."""
-        from cryptography.exceptions import InvalidTag
-        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
-        for number, key in enumerate(self._keys()):
-            try:
-                record = json.loads(value)
-                data, mode = base64.b64decode(record["data"], validate=True), str(record["mode"])
-                content = AESGCM(key).decrypt(data[:12], data[12:], f"{name}\0{mode}".encode())
-            except (ValueError, KeyError, TypeError, binascii.Error, InvalidTag):
-                continue
-            return File(name, content, mode), number > 0
-        raise FileError(f"file {name} was not encrypted with this cluster's key: deploy it again")
+        try:
+            record = json.loads(value)
+            data, mode = base64.b64decode(record["data"], validate=True), str(record["mode"])
+        except (ValueError, KeyError, TypeError):
+            data, mode = b"", ""  # which no key decrypts
+        return self.decrypt(name, mode, data)
 
 
 class FileStore:
@@ -156,8 +183,44 @@ class FileStore:
     def _name(self, kv: e.KV) -> str:
         return kv.key.removeprefix(self.keys.file())
 
-    async def names(self) -> list[str]:
-        return [self._name(kv) for kv in (await self.etcd.prefix(self.keys.file(), keys_only=True)).kvs]
+    async def names(self, beginning: str = "") -> list[str]:
+        """Return the names of the files and pieces that begin so."""
+        listing = await self.etcd.prefix(self.keys.file(beginning), keys_only=True)
+        return sorted({*map(self._name, listing.kvs), *await self.list_pieces(beginning)})
+
+    async def list_pieces(self, beginning: str = "") -> dict[str, StoredPiece]:
+        """Return the records of the pieces whose names begin so, by name."""
+        listing, start = await self.etcd.prefix(self.keys.piece(beginning)), len(self.keys.piece())
+        return {kv.key[start:]: decode_record(StoredPiece, kv.key, kv.value) for kv in listing.kvs}
+
+    def name_piece(self, name: str, digest: str) -> str:
+        """Return the whole name that a new piece with this SHA-256 gets."""
+        return self.cipher.versioned(File(name, digest.encode(), "SHA-256")).name
+
+    def open_digest(self, name: str, piece: StoredPiece) -> str:
+        """Return the SHA-256 of a piece's content."""
+        return self.cipher.open(name, piece.sealed_digest.encode()).content.decode()
+
+    def _write_piece(self, name: str, content: bytes) -> list[e.Json]:
+        digest = self.cipher.seal(File(name, hashlib.sha256(content).hexdigest().encode()))
+        return [
+            e.op_put(self.keys.piece(name), encode_record(StoredPiece(len(content), int(time.time()), digest))),
+            e.op_put(self.keys.piece_content(name), self.cipher.encrypt(File(name, content, _PIECE_MODE))),
+        ]
+
+    async def put_piece(self, name: str, content: bytes) -> None:
+        """Store a piece under the name of :meth:`name_piece`, unless it is there."""
+        check(name, _PIECE_MODE, len(content))
+        name = self.name_piece(name, hashlib.sha256(content).hexdigest())
+        await self.etcd.txn([e.if_create(self.keys.piece(name), 0)], self._write_piece(name, content))
+
+    async def _fetch(self, name: str) -> tuple[e.KV, File, bool] | None:
+        """Return a file or piece as etcd has it and decrypted, and whether its key is an earlier one; or None."""
+        if kv := await self.etcd.get(self.keys.file(name)):
+            return kv, *self.cipher.open_with_age(name, kv.value)
+        if is_versioned(name) and (kv := await self.etcd.get(self.keys.piece_content(name))):
+            return kv, *self.cipher.decrypt(name, _PIECE_MODE, kv.value)
+        return None
 
     async def put(
         self, file: File, versioned: bool = True, dry_run: bool = False, prune: bool = True
@@ -195,16 +258,19 @@ class FileStore:
 
     async def _reencrypt(self, name: str, dry_run: bool) -> str:
         """One file's outcome, "" if it was removed meanwhile. If it changes meanwhile, it is read again."""
-        while kvs := (await self.etcd.range(self.keys.file(name))).kvs:
-            try:
-                file, outdated = self.cipher.open_with_age(name, kvs[0].value)
-            except FileError:
-                return "unreadable"
-            if not outdated:
-                return "unchanged"
-            write = [e.op_put(kvs[0].key, self.cipher.seal(file))]
-            if dry_run or (await self.etcd.txn([e.if_mod(kvs[0].key, kvs[0].mod)], write)).succeeded:
-                return "reencrypted"
+        try:
+            while found := await self._fetch(name):
+                kv, file, outdated = found
+                if not outdated:
+                    return "unchanged"
+                is_piece = kv.key == self.keys.piece_content(name)
+                write = (
+                    self._write_piece(name, file.content) if is_piece else [e.op_put(kv.key, self.cipher.seal(file))]
+                )
+                if dry_run or (await self.etcd.txn([e.if_mod(kv.key, kv.mod)], write)).succeeded:
+                    return "reencrypted"
+        except FileError:
+            return "unreadable"
         return ""
 
     async def remove_unused(
@@ -216,8 +282,15 @@ class FileStore:
 
         ``alone``: the one of just this name, also when a unit names its group.
         """
-        names = [name for name in await self.names() if name.startswith(beginning) and name != keep]
+        names = [name for name in await self.names(beginning) if name != keep]
         names = [name for name in names if (name == beginning or not alone) and not is_secrets_file(name)]
+        return await self._remove_unused(names, dry_run, alone)
+
+    async def remove_abandoned(self, before: float) -> None:
+        """Remove the pieces that were stored before a time, and that no release has come to name."""
+        await self._remove_unused([name for name, piece in (await self.list_pieces()).items() if piece.time < before])
+
+    async def _remove_unused(self, names: Sequence[str], dry_run: bool = False, alone: bool = False) -> list[str]:
         if not names:
             return []
         used: set[str] = set()
@@ -226,18 +299,20 @@ class FileStore:
                 used |= references(kv.value.decode("utf-8", "replace"))
                 used.update(_list_versions(kv.value) if kind == "release" else ())
         gone = [name for name in names if name not in used and (alone or f"{name.partition('/')[0]}/" not in used)]
-        if not dry_run:
-            await e.write(self.etcd, [e.op_delete(self.keys.file(name)) for name in gone])
+        places = (self.keys.file, self.keys.piece, self.keys.piece_content)
+        for start in range(0, 0 if dry_run else len(gone), step := e.MAX_TXN_OPS // len(places)):
+            await self.etcd.txn([], [e.op_delete(key(name)) for name in gone[start : start + step] for key in places])
         return gone
 
     async def read(self, wanted: Iterable[str]) -> Sequence[File]:
         """The files of these references. :class:`FileError` when one is not there; a group may be empty."""
         files = []
         for name in sorted(wanted):
-            whole_group = name.endswith("/")
-            key = self.keys.file(name)
-            kvs = (await (self.etcd.prefix(key) if whole_group else self.etcd.range(key))).kvs
-            if not kvs and not whole_group:
+            if name.endswith("/"):
+                kvs = (await self.etcd.prefix(self.keys.file(name))).kvs
+                files += [self.cipher.open(own, kv.value) for kv in kvs if not is_secrets_file(own := self._name(kv))]
+            elif not (found := await self._fetch(name)):
                 raise FileError(f"file {name} is not in the cluster: deploy it again, or store it with fleet_file")
-            files += [self.cipher.open(self._name(kv), kv.value) for kv in kvs if not is_secrets_file(self._name(kv))]
+            elif not is_secrets_file(name):
+                files.append(found[1])
         return files

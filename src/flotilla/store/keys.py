@@ -24,7 +24,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from ..common.config import DEFAULT_PREFIX, name_audit_prefix
+from ..common.config import DEFAULT_PREFIX, name_audit_prefix, name_pieces_prefix
 
 #: Kinds of keys that name a machine and then something of it.
 OF_MACHINES = ("assign", "state", "metadata", "volume", "found", "snapshot", "cut", "job")
@@ -128,6 +128,14 @@ class Keys:
 
     def file(self, name: str = "") -> str:
         return f"{self.prefix}file/{name}"
+
+    def piece(self, name: str = "") -> str:
+        """The key of a piece's record: its size, time and digest."""
+        return f"{name_pieces_prefix(self.prefix)}record/{name}"
+
+    def piece_content(self, name: str) -> str:
+        """The key of a piece's content. It is outside the prefix, so that no listing and no watch has to carry it."""
+        return f"{name_pieces_prefix(self.prefix)}content/{name}"
 
     def application(self, name: str) -> str:
         return f"{self.prefix}application/{name}"

@@ -45,8 +45,13 @@ class UnitFiles:
     async def provide(self, unit: str, text: str) -> None:
         """Have the files there that the unit's text names, beside those that it has. Raises :class:`FileError`."""
         names = references(text)
+        # so that what is written before a failure goes with the unit
+        self._named[unit] = self._named.get(unit, frozenset()).union(filter(is_versioned, names))
         async with self._reading.setdefault(names, asyncio.Lock()):  # one read serves all replicas of a service
-            self._write(await self.store.read(name for name in names if not (self.directory / name).is_file()))
+            missing = {name for name in names if not (self.directory / name).is_file()}
+            for name in sorted(filter(is_versioned, missing)):  # one at a time, as together they may be large
+                self._write(await self.store.read([name]))
+            self._write(await self.store.read(name for name in missing if not is_versioned(name)))
         for name in names:
             if name.endswith("/"):
                 self._make(self.directory / name)

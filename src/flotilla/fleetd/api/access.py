@@ -136,7 +136,7 @@ RULES = {
     **_list_rules(Role.DEPLOY, Scope.NAMED, "GET", "release"),
     **_list_rules(Role.DEPLOY, Scope.NAMED, "POST", "plan releases"),
     **_list_rules(Role.DEPLOY, Scope.NAMED, "PATCH", "release secrets"),
-    **_list_rules(Role.DEPLOY, Scope.NAMED, "PUT", "application-files"),
+    **_list_rules(Role.DEPLOY, Scope.NAMED, "PUT", "application-files pieces"),
     **_list_rules(Role.DEPLOY, Scope.FILTERED, "GET", "backups operations secrets streams"),
     **_list_rules(Role.DEPLOY, Scope.FILTERED, "POST", "inventory machine-requests operations restart"),
     **_list_rules(Role.DEPLOY, Scope.FILTERED, "PUT", "unit"),

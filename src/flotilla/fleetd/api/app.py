@@ -187,6 +187,7 @@ def _routes(
         "/applications": _resource("applications", GET=apps.list),
         "/applications/{name}": _resource("application", GET=apps.get_state),
         "/applications/{name}/files": _resource("application-files", PUT=apps.put_files),
+        "/applications/{name}/pieces": _resource("pieces", PUT=apps.put_piece),
         "/applications/{name}/logs": _resource("logs", GET=logs.get),
         "/applications/{name}/secrets": _resource("secrets", GET=secrets.get, PATCH=secrets.patch),
         "/applications/{name}/secret-export": _resource("secret-export", POST=secrets.post_export),

@@ -51,10 +51,10 @@ from ...plan.access.needs import list_needs
 from ...plan.errors import PlanError
 from ...plan.render.files import fill_backup_file, name_backup_file, read_backup_file
 from ...spec.deployment import Deployment
-from ...spec.request import REQUEST_MAX, ReleaseRequest
+from ...spec.request import REQUEST_MAX, PieceUpload, ReleaseRequest
 from ...store.files import File, FileError, FileStore, is_versioned
 from ...store.model import Machine
-from ..releases import history
+from ..releases import history, pieces
 from ..releases.admission import Admission, Rights
 from ..releases.secrets import SecretStore
 from ..releases.store import ConflictError, MixedVersionsError, ReleaseStore
@@ -222,6 +222,15 @@ class Applications:
             raise ApiError(400, str(error)) from None
         except (KeyError, TypeError, binascii.Error, ValueError):
             raise ApiError(400, "give files, each with name, mode, versioned and its content in base64") from None
+        return web.Response(status=204)
+
+    async def put_piece(self, request: web.Request) -> web.Response:
+        """Store a piece of a large project file or folder, for a release that is about to name it."""
+        name = read_name(request)
+        CONNECTION.get().entry.is_change = False  # the release has an entry
+        body = await read_large_record(request, PieceUpload, BODY_MAX)
+        with translate_errors():
+            await pieces.receive(self.store.files, name, body)
         return web.Response(status=204)
 
     async def _authorize_file(self, name: str, file: File) -> None:

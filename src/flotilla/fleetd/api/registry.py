@@ -180,9 +180,8 @@ class Registry:
 
     async def rebalance_moves(self, most: int) -> tuple[Move, ...]:
         """At most ``most`` moves that would even out the machines; nothing is changed."""
-        return rebalance(
-            ClusterRecords(self.keys, (await self.etcd.prefix(self.keys.prefix)).kvs).to_scheduler_input(), most
-        )
+        listing = await e.read_around(self.etcd, self.keys.prefix, self.keys.file())
+        return rebalance(ClusterRecords(self.keys, listing.kvs).to_scheduler_input(), most)
 
     async def request_moves(self, moves: Iterable[Move]) -> None:
         """Ask the leader to bring each unit to its machine."""

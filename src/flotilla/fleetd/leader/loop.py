@@ -249,8 +249,8 @@ class LeaderLoop:
                 return
 
     async def _begin(self) -> int:
-        """Read everything; returns the revision at which it was read."""
-        listing = await self.etcd.prefix(self.keys.prefix)
+        """Read everything but files; returns the revision at which it was read."""
+        listing = await e.read_around(self.etcd, self.keys.prefix, self.keys.file())
         self.records, self.revision = ClusterRecords(self.keys, listing.kvs), listing.revision
         self.leading = True
         # Whoever led before may have seen a machine go; this loop counts from now on, which is never too short.

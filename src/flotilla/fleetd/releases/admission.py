@@ -29,7 +29,7 @@ from ...plan.access.authorization import Permit, require_grants
 from ...plan.access.needs import Need
 from ...plan.errors import PlanError
 from ...plan.release import Known, ReleasePlan, list_served_certificates
-from ...plan.render.files import ClusterFile, files_of
+from ...plan.render.files import ClusterFile, files_of, list_pieces
 from ...plan.replica_data import SharedFiles
 from ...plan.secrets import Secrets
 from ...spec import secret_uses
@@ -39,6 +39,7 @@ from ...store.model import Unit
 from ..host import calendar
 from ..leader.conflicts import Activity, Clearance, judge_release
 from ..leader.records import ClusterRecords
+from . import pieces, space
 from .clones import choose_copy
 from .secrets import SecretStore, to_stored
 from .store import ClusterView, ConflictError, MixedVersionsError, ReleaseStore
@@ -100,6 +101,8 @@ class Admission:
             plan = await self._plan(await self._prepare(request, view, permit), view, None, permit)
         except PlanError as error:
             return ReleasePlan(errors=error.args)
+        if plan.changes and (dropped := await self._find_dropped(request, plan, view.state)):
+            plan = replace(plan, warnings=(*plan.warnings, space.explain_dropped(name, dropped)))
         if not request.remove and (obstacle := _judge_plan(view, Activity.PLAN, plan).obstacle):
             plan = replace(plan, errors=(obstacle, *plan.errors))
         if not (plan.changes or plan.refusals):  # the client goes on to judge by what it has read whether all is up
@@ -158,6 +161,11 @@ class Admission:
             raise PlanError(*plan.refusals, *unaccepted, *plan.questions)
         if plan.takeover:
             raise PlanError(f"docker compose still has its containers on {plan.takeover.host}: deploy again")
+        if deploy := prepared.request.deploy:
+            staying = {service.name for service in prepared.known.staying}
+            services = [service for service in deploy.deployment.services if service.name not in staying]
+            deployment = replace(deploy.deployment, services=services)
+            await pieces.check_trees(self._store.files, deployment, plan.versions, plan.new_files)
         if request.deploy and request.deploy.clone:
             await self._read_secrets(application.name, request.deploy, prepared.known.secrets, dry_run=False)
         new = {*plan.new_files} - list_served_certificates(view.state)
@@ -173,9 +181,24 @@ class Admission:
             ends_early=request.policy.ends_early,
         )
         wildcards = rights.access.list_wildcards(application.name)
+        dropped = await self._find_dropped(request, plan, view.state)
         return await self._store.add_release(
-            view, plan.release, status, plan.volumes, plan.clone, clearance.guards, wildcards
+            view, plan.release, status, plan.volumes, plan.clone, clearance.guards, wildcards, dropped
         )
+
+    async def _find_dropped(self, request: ReleaseRequest, plan: ReleasePlan, state: ClusterState) -> list[int]:
+        """Return the releases that leave the history to make room for the pieces of a new one."""
+        named = list_pieces(replace(request.deploy.deployment, name=state.application.name)) if request.deploy else {}
+        sizes = {plan.versions[name]: piece.size for name, piece in named.items() if name in plan.versions}
+        return await space.find_dropped(self._store, state.removed or state.application, plan.release, sizes)
+
+    async def _require_room(self, prepared: Prepared, known: Known, permit: Permit) -> None:
+        """Raise PlanError unless the cluster has room for the new files of a request."""
+        deploy, name, new = prepared.request.deploy, known.state.application.name, set(known.new_files)
+        sizes = [piece.size for file, piece in list_pieces(deploy.deployment).items() if file in new] if deploy else []
+        size = sum(sizes) + sum(len(file.content) for file in prepared.files if file.name in new)
+        if refusal := await space.judge_release(self._store.files, name, size, bool(sizes), permit.held is None):
+            raise PlanError(refusal)
 
     async def _read_secrets(
         self, name: str, deploy: Deploy, used: Mapping[str, Iterable[str]], dry_run: bool = True
@@ -244,6 +267,7 @@ class Admission:
     ) -> ReleasePlan:
         """Plan, and again with the machines' reports if the release needs anything new of them."""
         request, known = prepared.request, await self._read_known(prepared, view)
+        await self._require_room(prepared, known, permit)
         if request.deploy and request.deploy.clone and not known.state.own_units:
             known = await self._read_source(known, request.deploy.clone.source, view.records, copy)
         plan = await asyncio.to_thread(planner.plan_request, request, known)
@@ -271,6 +295,9 @@ class Admission:
     async def _add_steps(self, plan: ReleasePlan, prepared: Prepared, known: Known) -> ReleasePlan:
         staged = [(await self._put(file, dry_run=True))[0] for file in steps.stage_certificates(prepared.files, known)]
         plan, request = steps.add_certificates(plan, staged), prepared.request
+        if request.deploy:  # as long as a release lists its pieces, they are kept
+            named = (known.versions[name] for name in list_pieces(request.deploy.deployment))
+            plan = replace(plan, release=replace(plan.release, files=(*plan.release.files, *named)))
         services = request.deploy.deployment.services if request.deploy else ()
         reading = {one.name for one in services if one.environment_files} - {one.name for one in known.staying}
         units = (unit for unit in known.state.own_units if unit.service in reading)
@@ -299,6 +326,8 @@ class Admission:
         own, read = view.state.application, self._store.read_releases
         others = [one for one in view.records.applications.values() if one.active and one.name != own.name]
         stored = [(file.name, *await self._put(file, dry_run=True)) for file in prepared.files]
+        if deploy := prepared.request.deploy:
+            stored += await pieces.find_versions(self._store.files, deploy.deployment, view.state.release.files)
         known = replace(
             prepared.known,
             versions={name: versioned for name, versioned, _is_new in stored},

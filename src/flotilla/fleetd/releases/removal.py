@@ -20,7 +20,7 @@ from ...store.model import RecordError, decode_all, encode_record
 from ..data.users import Users
 from ..leader.loop import LeaderLoop
 from ..leader.records import ClusterRecords
-from . import history
+from . import history, space
 from .store import ReleaseStore
 
 log = logging.getLogger(__name__)
@@ -84,11 +84,12 @@ async def _remove_expired_certificates(leader: LeaderLoop, store: ReleaseStore) 
 
 
 async def expire_histories(leader: LeaderLoop, store: ReleaseStore) -> None:
-    """Forget removed applications and unused certificates when their time is over, until this is cancelled."""
+    """Forget removed applications, unused certificates and pieces when their time is over, until this is cancelled."""
     while True:
         await asyncio.sleep(EXPIRY_SECONDS)
         try:
             await store.forget_expired(leader.guard)
             await _remove_expired_certificates(leader, store)
+            await store.files.remove_abandoned(time.time() - space.ABANDONED_SECONDS)
         except (e.EtcdError, RecordError) as error:
             log.warning("expired histories and certificates stay for now: %s", error)

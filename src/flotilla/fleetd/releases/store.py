@@ -200,12 +200,13 @@ class ReleaseStore:
         clone: Clone | None = None,
         conditions: Sequence[e.Json] = (),
         wildcards: tuple[str, ...] = (),
+        dropped: Collection[int] = (),
     ) -> Application | None:
         """Store a release for the leader to roll out, with the records of its volumes, and return the new history.
 
         Returns None if the plan may no longer hold: since the snapshot any application has got a release, which may
         own the same things, or this history or one of these records has changed, or one of the ``conditions``
-        is false. Raises :class:`ConflictError`.
+        is false. The releases ``dropped`` leave the history. Raises :class:`ConflictError`.
         """
         application, records, removed = view.state.application, view.records, view.state.removed
         if removed and not clone:  # a clone must not be rolled back to what was none
@@ -215,6 +216,7 @@ class ReleaseStore:
         release = history.with_inherited_watch(release, application, view.state.release)
         status = replace(status, ends_early=status.ends_early and not (release.replaced or release.takeover))
         new = history.with_new_release(application, replace(status, created=int(time.time()), monitor=release.monitor))
+        new = replace(new, releases=tuple(kept for kept in new.releases if kept.number not in dropped))
         had = {one.service: application.since.get(one.service, 0) for one in view.state.own_units}
         since = {one.service: had.get(one.service, new.releases[-1].created) for one in release.units}
         described = Deployment.from_json(release.description)
@@ -243,7 +245,8 @@ class ReleaseStore:
     async def _check_files(self, release: Release, is_rollback: bool) -> None:
         # A certificate that replaces another has no version, and is stored when the release is up.
         needed = {name for name in release.files if is_versioned(name) or is_rollback}
-        if missing := sorted(needed.difference(await self.files.names() if needed else ())):
+        groups = {f"{name.partition('/')[0]}/" for name in needed}
+        if missing := sorted(needed.difference(*[await self.files.names(group) for group in groups])):
             raise ConflictError(f"the release needs the file {missing[0]}, which the cluster lacks: deploy it again")
 
     async def _prune_jobs(self) -> None:

@@ -230,7 +230,9 @@ def _judge_restic(variables: Mapping[str, object], _context: Context) -> Iterabl
 
 #: For each kind of section, the rules of the keys that a deployer may give.
 RULES: Mapping[type, Mapping[str, Rule]] = {
-    Deployment: _allow("name services proxies external_volumes uncopied trees backup backup_file verify checkout"),
+    Deployment: _allow(
+        "name services proxies external_volumes uncopied trees pieces backup backup_file verify checkout"
+    ),
     Service: {
         **_allow(
             "replicas is_global announce endpoint_mode internal etcd files schedule time_limit secret_environment"
@@ -336,7 +338,7 @@ _PATHS = {Acme: "acme.", BackupSettings: "backup.", Constraints: "constraints."}
 #: What users call these keys.
 _SPELLINGS = {"log_driver": "logging.driver", "log_options": "logging.options", "env_file": "environment_files"}
 #: These are not sections that have rules: the first is part of ``Service.config``, and the others are judged whole.
-_WHOLE = ("compose_config", "devices", "ports", "trees")
+_WHOLE = ("compose_config", "devices", "ports", "trees", "pieces")
 
 
 def list_grantless_keys() -> set[str]:

@@ -16,7 +16,7 @@ from ...common.unit.records import FILE_MAX
 from ...messages.releases import certificates_group
 from ...spec.container import map_texts
 from ...spec.deployment import Deployment
-from ...spec.project_files import pack
+from ...spec.project_files import Piece, pack
 from ...spec.protection import BackupSettings
 from ...spec.proxy import Proxy, obtained
 from ...spec.secret_uses import fill_location, fill_text
@@ -80,10 +80,21 @@ def parts_of(application: str, service: Service, file: File) -> list[ClusterFile
     ]
 
 
+def name_piece(application: str, tree: str, piece: str) -> str:
+    """Return the name of the file with a piece of a tree's archive, without its version."""
+    return f"{application}/Tree.{tree}.{piece}"
+
+
+def list_pieces(deployment: Deployment) -> dict[str, Piece]:
+    """Return a deployment's ``pieces`` by the names of their files."""
+    trees = deployment.pieces.items()
+    return {name_piece(deployment.name, tree, piece.name): piece for tree, pieces in trees for piece in pieces}
+
+
 def pack_tree(deployment: Deployment, tree: str) -> list[ClusterFile]:
     """Return the files of the cluster that hold one of a deployment's ``trees``."""
     return [
-        ClusterFile(f"{deployment.name}/Tree.{tree}.{name}", data.decode("utf-8", "surrogateescape"), "0400")
+        ClusterFile(name_piece(deployment.name, tree, name), data.decode("utf-8", "surrogateescape"), "0400")
         for name, data in pack(deployment.trees[tree])
     ]
 
@@ -159,7 +170,7 @@ def certificate_name(application: str, host: str) -> str:
 
 
 def files_of(deployment: Deployment) -> list[ClusterFile]:
-    """Return all files of a deployment. Certificates have no versions: proxies serve a new one at once."""
+    """Return a deployment's files but its pieces. Certificates have no versions: proxies serve a new one at once."""
     name, services = deployment.name, deployment.services
     files = [build_backup_file(name, deployment.backup)] if deployment.backup else []
     files += [

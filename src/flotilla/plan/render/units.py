@@ -61,6 +61,8 @@ def resolve(deployment: Deployment, versions: Mapping[str, str]) -> Deployment:
         return f"{FILES}/{versions.get(name, name)}"
 
     parts = {tree: tuple(path(one.name) for one in files.pack_tree(deployment, tree)) for tree in deployment.trees}
+    for tree, pieces in deployment.pieces.items():
+        parts[tree] = tuple(path(files.name_piece(deployment.name, tree, piece.name)) for piece in pieces)
 
     def resolved(service: Service) -> Service:
         placed = [
