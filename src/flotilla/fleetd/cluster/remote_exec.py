@@ -19,7 +19,6 @@ import logging
 import secrets
 import sys
 import time
-from asyncio.subprocess import DEVNULL, PIPE, STDOUT
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import aclosing, suppress
 from dataclasses import asdict, dataclass, replace
@@ -43,6 +42,7 @@ from ...messages.machine_calls import (
     encode_request,
 )
 from ...messages.machine_requests import MachineReport, MachineRequest
+from ...runtime.child_process import start_child
 from ...runtime.rate_limit import RateLimit
 from ...runtime.tasks import cancel_and_wait
 from ...store.files import Cipher, FileError, FileStore
@@ -353,10 +353,9 @@ async def run(request: Request, service: str = "", data: bytes = b"") -> AsyncGe
 
     With ``data`` the output is a report, and the error stream is part of the answer only if the program fails.
     """
-    stdin, stderr = (PIPE, PIPE) if data else (DEVNULL, STDOUT)
     try:
         words = command(request, service)
-        process = await asyncio.create_subprocess_exec(*words, stdin=stdin, stdout=PIPE, stderr=stderr)
+        process = await start_child(words, has_input=bool(data), merges_errors=not data)
     except (RequestError, OSError) as exc:
         yield Answer(f"{exc}\n", 2)
         return
@@ -376,7 +375,7 @@ async def run(request: Request, service: str = "", data: bytes = b"") -> AsyncGe
             # it may have ended just now
             with suppress(ProcessLookupError):
                 process.kill()
-            while await process.stdout.read(CHUNK):  # asyncio waits for ever for a process whose output nobody reads
+            while await process.stdout.read(CHUNK):  # it is closed when it has been read to its end
                 pass
             await process.wait()
 
