@@ -18,7 +18,7 @@ from memory_store import MACHINES, MemoryStore
 
 from flotilla.cli.fleetctl.main import main
 from flotilla.common.config import Config, Window
-from flotilla.common.limits import Certificate, Disk, Limits, certificate_findings
+from flotilla.common.limits import Certificate, Limits, certificate_findings
 from flotilla.common.unit.file import parse_unit
 from flotilla.etcd import Status, Unreachable
 from flotilla.fleetd.maintenance import health
@@ -62,7 +62,7 @@ def test_certificates_near_their_end_are_told_with_the_cure(tmp_path: Path, monk
     (tmp_path / "broken.crt").write_text("no certificate")
     files = health.certificate_files(Config(etcd_certfile=str(used), etcd_cafile=str(authority)))
     certificates = [*map(read_certificate, files)]
-    broken, ca, docker = health.machine_warnings(certificates, ())
+    broken, ca, docker = health.machine_warnings(certificates)
     assert 199 < (health.first_end(certificates) - time.time()) / 86400 <= 200  # that of the authority does not count
     day = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=10)
     assert docker.startswith(f"the certificate {neighbour} expires on {day:%Y-%m-%d}, in 10 days")
@@ -78,13 +78,6 @@ def test_a_certificate_is_not_told_before_its_machine_has_failed_to_renew_it(day
     one = Certificate("etcd-client.crt", until=made + life, since=made - datetime.timedelta(days=1))
     assert not certificate_findings([one], Limits(), made + life / 2 + datetime.timedelta(hours=2))
     assert certificate_findings([one], Limits(), made + life * 0.95)
-
-
-def test_a_full_disk_is_told_once(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(health, "read_disk", lambda path: Disk(path, 100 * GIB, 10 * GIB))
-    (found,) = health.machine_warnings((), (str(tmp_path), str(tmp_path), "/does/not/exist"))
-    assert found.startswith(f"the disk of {tmp_path} is 90% full")
-    assert "docker image prune" in found
 
 
 class OneEtcd:

@@ -127,8 +127,8 @@ def test_apt_goes_on_after_any_failure_but_the_lack_of_a_turn(
 
 def test_people_are_told_when_updates_of_etcd_wait_for_days(client: Any, held: Path) -> None:
     asyncio.run(prepare(client, A, without(B.ip)))
-    assert health.machine_warnings((), ()) == []
+    assert health.machine_warnings(()) == []
     os.utime(held, (0, time.time() - 3 * 86400))
     asyncio.run(prepare(client, A, without(B.ip)))
-    (warning,) = health.machine_warnings((), ())
+    (warning,) = health.machine_warnings(())
     assert warning.startswith("updates of etcd have waited for 3 days (etcd is not healthy: no answer): ")

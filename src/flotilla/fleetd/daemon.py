@@ -63,6 +63,7 @@ from .maintenance.defragmentation import Defragmenter
 from .maintenance.health import HealthCheck, watch_replicas
 from .maintenance.os_updates import OsUpdates
 from .maintenance.reboot import Members, Rebooter
+from .maintenance.room import RoomCheck
 from .maintenance.shutdown_drain import ShutdownDrain
 from .maintenance.upgrade_turn import NoTurnError, give_turn, prepare
 from .maintenance.waiting_updates import watch_updates
@@ -224,6 +225,7 @@ class Daemon:
         self.executor.after_restart = self.agent.publish_now
         tell = (self.presence.tell_warnings, self.presence.tell_certificates_end)
         self.health = HealthCheck(config, self.etcd, lambda: self.leader.leading, *tell)
+        self._room = RoomCheck(lambda warnings: self.presence.tell_warnings(warnings, "room"))
         self._unhealthy: tuple[str, ...] = ()
         login = Path(config.state_directory).parent / "motd"
         sender = Sender(
@@ -289,6 +291,9 @@ class Daemon:
         self.agent.stops.note_faults(bool(self.executor.faults))
         self.agent.attempts.note_faults(bool(self.executor.faults))
         self.agent.failures.on_unhealthy(health.unhealthy)
+        self.agent.failures.on_culprits(health.culprits)
+        self.presence.tell_warnings(health.warnings, "culprits")
+        self._room.engine_root = health.engine_root
 
     def _on_systemd_lost(self) -> None:
         self.agent.systemd_is_up(False)
@@ -312,6 +317,7 @@ class Daemon:
             *self.agent.jobs(),
             self.services.run(),
             self.health.run(),
+            self._room.run(),
             watch_replicas(
                 lambda warnings: self.presence.tell_warnings(warnings, "replicas"),
                 lambda: self._unhealthy,

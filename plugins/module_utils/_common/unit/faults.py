@@ -24,6 +24,9 @@ class Health:
     :ivar paused: units whose containers somebody has paused; they get no requests, and are not restarted
     :ivar written: unrecorded volumes with a project's files that containers have written to, with their applications
     :ivar floating: the floating addresses that it has
+    :ivar warnings: which services have harmed the machine, and how
+    :ivar culprits: the units that were killed for that, and would do the same to the next machine
+    :ivar engine_root: the folder of the engine's data, once that is known
     """
 
     faults: Mapping[str, str] = field(default_factory=dict)
@@ -32,6 +35,9 @@ class Health:
     paused: tuple[str, ...] = ()
     written: Mapping[str, str] = field(default_factory=dict)
     floating: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    culprits: tuple[str, ...] = ()
+    engine_root: str = ""
 
 
 def cause(text: str) -> str:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What will fail on this machine before long: certificates that end, disks that fill, a wrong clock, and, told by the
+"""What will fail on this machine before long: certificates that end, a wrong clock, and, told by the
 machine that leads, an etcd near its quota or of a release with known faults. Each warning names the fix.
 """
 
@@ -11,7 +11,6 @@ import asyncio
 import datetime
 import glob
 import logging
-import os
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
@@ -21,7 +20,7 @@ from pathlib import Path
 from ... import etcd as e
 from ...common.config import Config
 from ...common.etcd_versions import floor_warning
-from ...common.limits import SERVED, Certificate, Limits, certificate_findings, disk_findings, quota_findings, read_disk
+from ...common.limits import SERVED, Certificate, Limits, certificate_findings, quota_findings
 from ...common.unit.records import UNHEALTHY
 from ...messages.service_names import name_replica, short_name
 from ...runtime.certificate import read_certificate
@@ -34,9 +33,6 @@ log = logging.getLogger(__name__)
 
 LOOK_SECONDS = 3600.0
 FIRST_SECONDS = 30.0  # until the first look: by then one machine leads
-# under ostree, as on Fedora CoreOS, / is an image and always full
-_ROOT = "/etc" if os.path.exists("/run/ostree-booted") else "/"
-DISKS = (_ROOT, "/var", "/var/lib/docker", "/var/lib/containers", "/var/lib/etcd")
 LIMITS = Limits()
 REPLICA_SECONDS = 60.0  # between two looks at replicas; people hear of one that is unhealthy at both
 UNIT_WARNINGS = "/run/flotilla-*/warning"  # in the runtime directories of units
@@ -56,12 +52,9 @@ def first_end(certificates: Iterable[Certificate]) -> int:
     return min((int(one.until.timestamp()) for one in certificates if one.until and not one.authority), default=0)
 
 
-def machine_warnings(certificates: Iterable[Certificate], folders: Iterable[str] = DISKS) -> list[str]:
-    """Blocks; each disk is judged once, by the first of the folders on it."""
-    now = datetime.datetime.now(datetime.UTC)
-    warnings = certificate_findings(certificates, LIMITS, now) + held_warnings()
-    disks = {os.stat(folder).st_dev: folder for folder in reversed(list(folders)) if os.path.isdir(folder)}
-    return warnings + [text for folder in sorted(disks.values()) for text in disk_findings(read_disk(folder), LIMITS)]
+def machine_warnings(certificates: Iterable[Certificate]) -> list[str]:
+    """Return the warnings of certificates, and of packages that are held back. It blocks."""
+    return certificate_findings(certificates, LIMITS, datetime.datetime.now(datetime.UTC)) + held_warnings()
 
 
 def reboot_warnings(config: Config) -> list[str]:

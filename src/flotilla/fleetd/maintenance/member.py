@@ -26,6 +26,7 @@ from .defragmentation import Defragmenter
 from .health import HealthCheck
 from .os_updates import OsUpdates
 from .reboot import Members, Rebooter
+from .room import RoomCheck
 from .waiting_updates import watch_updates
 
 log = logging.getLogger(__name__)
@@ -101,7 +102,8 @@ async def run(config: Config, member: Machine, members: Members, certificates: C
             except (e.EtcdError, OSError) as exc:
                 log.warning("cannot report this member's status: %s", exc)
 
-    jobs = [health.run(), rebooter.run(), keep_telling()]
+    room = RoomCheck(lambda texts: warnings.update(room=texts))
+    jobs = [health.run(), room.run(), rebooter.run(), keep_telling()]
     jobs.append(watch_updates(state_files, lambda texts: warnings.update(packages=texts)))
     if config.etcd_upkeep:
         jobs.append(Defragmenter(Path(config.etcd_upkeep), certificates.etcd, member).run())
