@@ -205,7 +205,7 @@ class Daemon:
         )
         self.leader.presence = self.presence
         self.files = FileStore(self.registry.etcd, keys, Cipher())
-        self.systemd.mask = StatusMask(self.files, lambda name: self.agent.assignments.wanted.get(name)).apply
+        self.systemd.mask = StatusMask(self.files, self.agent.assignments.wanted.get).apply
         self.leader.leader_jobs.append(Rollouts(self.leader, ReleaseStore(self.files), self.registry).run)
         self.leader.leader_jobs.append(Recovery(self.leader, ReleaseStore(self.files), self.registry).run)
         self.leader.leader_jobs.append(ImageCopies(self.leader, self.registry.etcd, keys).run)
