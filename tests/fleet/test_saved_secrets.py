@@ -237,6 +237,18 @@ def test_at_a_terminal_a_restore_asks_for_the_password_and_keeps_it_only_if_it_g
     assert read_running_password(saved) == "first-db_password"
 
 
+def test_a_key_of_ssh_is_not_asked_for_as_it_has_several_lines(shop: Shop) -> None:
+    backup = {**BACKUP, "ssh_key": "${BACKUP_KEY}", "host_key": "ssh-ed25519 AAAA"}
+    file = {
+        "name": "shop",
+        "services": {"db": SERVICES["db"]},
+        "volumes": {"data": {}},
+        "x-flotilla": {"backup": backup},
+    }
+    (shop.folder / "compose.yaml").write_text(json.dumps(file))
+    assert "'flotilla secret set BACKUP_KEY <FILE'" in shop.refused("restore")
+
+
 def test_what_a_new_cluster_has_generated_gives_way_and_what_was_given_stays(saved: Shop) -> None:
     forget_cluster(saved)
     set_secrets(saved, "given", "BACKUP_PASSWORD", "MAIL_PASSWORD")

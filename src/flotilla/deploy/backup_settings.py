@@ -42,6 +42,11 @@ def read_backup_settings(
     report = Report(config.source)
     backup: BackupSettings | None = read_settings(config.model, report).get("backup")
     lacking = sorted(missing & find_placeholders(json.dumps(codec.encode(backup)))) if backup else []
+    # A prompt would take the first line of a key, and leave the others to the shell.
+    if backup and (keys := sorted(missing & find_placeholders(backup.ssh_key))):
+        raise RefusedError(
+            f"backup needs a key of ssh: give it with 'flotilla secret set {name} <FILE'" for name in keys
+        )
     if answers := {name: value for name in lacking if (value := ask(name))}:
         return read_backup_settings(replace(sources, variables={**sources.variables, **answers}), secrets, lambda _: "")
     hints = (
