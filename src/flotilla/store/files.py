@@ -149,7 +149,7 @@ class Cipher:
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
         for number, key in enumerate(self._keys()):
-            with contextlib.suppress(ValueError, InvalidTag):
+            with contextlib.suppress(ValueError, InvalidTag):  # the next key may fit; if none does, it is raised below
                 content = AESGCM(key).decrypt(data[:12], data[12:], f"{name}\0{mode}".encode())
                 return File(name, content, mode), number > 0
         raise FileError(f"file {name} was not encrypted with this cluster's key: deploy it again")
