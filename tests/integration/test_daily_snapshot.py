@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The daily snapshot of a real etcd, and the plays that fetch it and compare it with what machines run."""
+"""The daily snapshot of a real etcd, and the plays that fetch, compare and restore it."""
 
 import json
 import runpy
@@ -30,6 +30,7 @@ from flotilla.store.keys import Keys
 from flotilla.store.model import LAUNCHED, LOADED, Assignment, encode_assignment
 
 pytestmark = pytest.mark.etcd
+HOSTS = ("one", "two")
 PROGRAM = SimpleNamespace(**runpy.run_path(str(ROOT / "roles/etcd/files/daily_snapshot.py")))
 
 
@@ -125,7 +126,7 @@ def test_the_oldest_snapshots_give_way_to_the_number_and_to_the_room(etcd, tmp_p
 
 def play(playbook, folder, **variables):
     """Run a playbook for two members and machines on this computer, and return its exit status and what it says."""
-    hosts = {"hosts": dict.fromkeys(("one", "two"))}
+    hosts = {"hosts": dict.fromkeys(HOSTS)}
     local = {"ansible_connection": "local", "ansible_python_interpreter": str(warm_python()), **variables}
     (folder / "hosts.json").write_text(json.dumps({"all": {"vars": local}, "etcd": hosts, "machines": hosts}))
     command = [*ANSIBLE_PLAYBOOK, "-i", str(folder / "hosts.json"), str(playbook)]
@@ -172,3 +173,28 @@ def test_a_restore_names_what_would_stop_or_go_back_before_it_changes_anything(e
     assert (code, "Restore all members" in said) == (2, False), said
     assert ", new.service, paused.service, removed.service would stop; updated.service would go back" in said
     assert "fleet_accept_registry=true" in said
+
+
+def test_a_recovery_that_has_failed_at_its_end_restores_a_snapshot_only_once(etcd, tmp_path):
+    """Only the playbook itself is real: what it imports notes that it has run, and the restore of volumes fails."""
+    books, commands, runs = tmp_path / "playbooks", tmp_path / "bin", tmp_path / "restores"
+    shutil.copytree(ROOT / "playbooks", books)
+    known = {
+        "__flotilla_look": {"host": {"folders": {"commands": str(commands)}}},
+        "__flotilla_plan": {"hosts": {host: {"etcd_access": {"patient": {"endpoints": [etcd.url]}}} for host in HOSTS}},
+    }
+    for name, task in (("site", {"set_fact": known}), ("etcd_restore", {"shell": f"echo >>{runs}", "run_once": True})):
+        (books / f"{name}.yml").write_text(json.dumps([{"hosts": "etcd", "gather_facts": False, "tasks": [task]}]))
+    (books / "tasks/await_machine.yml").write_text("[]")
+    commands.mkdir()
+    (commands / "flotilla").write_text("""#!/bin/sh\ntest $1 = access && echo '{"keys": [{"name": "ci"}]}'""")
+    (commands / "flotilla").chmod(0o755)
+    snapshot = tmp_path / "snapshot"
+    given = {"etcd_restore_snapshot": str(snapshot), "etcd_confirm": "flotilla"}
+    for content, restores in (("first", 1), ("first", 1), ("second", 2)):
+        snapshot.write_text(content)
+        code, said = play(
+            books / "disaster_recovery.yml", tmp_path, pki_secrets={"etcd-users/files": "k" * 40}, **given
+        )
+        assert (code, "the access keys ci are valid again" in said) == (2, True), said
+        assert runs.read_text().count("\n") == restores
