@@ -61,6 +61,7 @@ def observe(lease: Lease, known: Inspection) -> Lease:
         paused=known.is_paused,
         up=lease.up and is_same_run,
         leaving=lease.leaving and is_same_run,
+        published=known.published,
     )
 
 
@@ -152,7 +153,7 @@ class Containers:
 
     def map_published(self) -> dict[str, tuple[MachinePort, ...]]:
         """Map the address of each container that runs to the ports that the engine has published for it."""
-        return {known.address: known.published for known in self.known.values() if known.pid and known.published}
+        return {lease.key: lease.published for lease in self.leases.values() if lease.pid and lease.published}
 
     def wake(self, *units: str) -> None:
         """End :meth:`await_change` for these units."""
@@ -213,8 +214,6 @@ class Containers:
         elif LEASE_LABEL in known.labels:
             self.known[container] = known
             self._observe(known)
-            if known.published != (before.published if before else ()):
-                self._changed()
             if known.unit and known.pid and not (before and before.pid == known.pid):
                 self.on_running(known.unit)
             if known.unit and before and before.has_run and known.started_at != before.started_at:

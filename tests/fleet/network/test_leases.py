@@ -118,3 +118,19 @@ async def test_the_ports_of_containers_are_known_at_once_after_a_restart(tmp_pat
     before.leases[port.address], before.ports[port.address] = lease(2, container="id", pid=7), port
     before.save()
     assert start().ports == {port.address: port}
+
+
+async def test_published_ports_are_known_after_a_restart_before_the_engine_answers(tmp_path: Path) -> None:
+    class OneContainer:
+        async def inspect(self, _container: str) -> Inspection:
+            network = {"Networks": {"flotilla": {"IPAddress": "10.68.0.2"}}, "Ports": {"80/tcp": [{"HostPort": "81"}]}}
+            running = inspected(labels={LEASE_LABEL: "10.68.0.2"}, Running=True, Pid=7)
+            return parse_inspection({**running, "NetworkSettings": network})
+
+    def start() -> containers.Containers:
+        return containers.Containers(SETTINGS, cast("Engine", OneContainer()), tmp_path, lambda: None, lambda: None)
+
+    before = start()
+    await before.refresh("id")
+    before.save()
+    assert start().map_published() == {"10.68.0.2": (MachinePort("tcp", 80, 81),)}

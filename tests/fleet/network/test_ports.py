@@ -298,6 +298,19 @@ def test_the_hosts_firewall_decides_for_a_port_of_the_engine(cluster: Cluster, k
         assert cluster.ask(NEAR, CLIENT, A, kind=kind, source=(SECOND, 0)) == SECOND, "as an earlier version left it"
 
 
+def test_all_datagrams_reach_a_port_of_the_engine_that_never_answers(cluster: Cluster) -> None:
+    db = replace(DB, firewalled=(MachinePort("udp", 7000),))
+    cluster.show(NEAR, routes=(), db=db, published=(MachinePort("udp", 7000, 8080),))
+    with (
+        engine_publishes(cluster, "udp"),
+        cluster.listen(NEAR, "udp") as server,
+        cluster.connect(CLIENT, A, kind="udp") as client,
+    ):
+        for line in (b"first", b"second", b"third"):
+            client.send(line)
+            assert server.recv(99) == line
+
+
 def test_a_port_of_the_engine_is_closed_until_it_is_known(cluster: Cluster) -> None:
     db = replace(DB, firewalled=(MachinePort("udp", 6999, count=2),))
     with engine_publishes(cluster, "udp"), cluster.listen(NEAR, "udp") as server:

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network
 
-from ...common.network import JOINING, READY, STARTING, STOPPING, UNHEALTHY, Endpoint
+from ...common.network import JOINING, READY, STARTING, STOPPING, UNHEALTHY, Endpoint, MachinePort
 
 #: Seconds for which an address is kept for a container that has not been made, as its image may be on the way.
 PENDING_SECONDS = 3600.0
@@ -34,6 +34,7 @@ class Lease:
     :ivar leaving: whether it is about to be stopped
     :ivar owner: while it is, the container in whose network it listens, and which is drained in its place
     :ivar ports: at which it listened when it came up
+    :ivar published: the ports that the engine has published for it
     """
 
     key: str
@@ -50,6 +51,7 @@ class Lease:
     paused: bool = False
     owner: str = ""
     ports: tuple[int, ...] = ()
+    published: tuple[MachinePort, ...] = ()
 
     @property
     def has_endpoint(self) -> bool:

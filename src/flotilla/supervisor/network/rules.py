@@ -327,7 +327,7 @@ def _forward(view: View) -> Iterator[str]:
     yield "ct original ip daddr 127.0.0.0/8 drop"  # the engine translates it whoever has sent it
     yield f"iifname {_BRIDGE} goto from_container"
     yield f"iifname {{ {_MESH}, {_PORTS_LINK} }} oifname {_BRIDGE} accept"
-    yield "jump firewalled"
+    yield "ct status & confirmed == 0 jump firewalled"  # a flow that gets no answer stays new, as that of syslog does
     # a published port
     yield f"oifname {{ {_BRIDGE}, {_PORTS_LINK} }} ct status dnat ip saddr != {settings.container_range} accept"
     yield "goto refuse"
