@@ -2,6 +2,7 @@
 bugfixes:
   - routes - a request that a service answers with 502 reaches it once, and not four times.
   - routes - HAProxy 3 no longer warns of a final action for each redirect and maintenance page.
+  - ports - a container in another network of docker before 28 gets the answers of a replica on its own machine.
   - network - VLAN tags, IP options and false claims to the gateway are also dropped between two containers that have both just started.
   - certificates - a cluster has one account at each CA. Each proxy made a new one after every move or reboot, of which Let's Encrypt allows few.
   - certificates - one that its CA is about to revoke is renewed early (RFC 9773).

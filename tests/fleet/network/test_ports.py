@@ -311,6 +311,24 @@ def test_all_datagrams_reach_a_port_of_the_engine_that_never_answers(cluster: Cl
             assert server.recv(99) == line
 
 
+def test_a_port_answers_a_container_in_another_network_of_docker(cluster: Cluster) -> None:
+    def iptables(words: str) -> str:
+        return cluster.at[A].call(lambda: subprocess.check_output(["iptables", *words.split()], text=True))
+
+    db = replace(DB, firewalled=(MachinePort("tcp", 7000),))
+    cluster.show(NEAR, routes=(), db=db, published=(MachinePort("tcp", 7000, 8080),))
+    with engine_publishes(cluster, "tcp"), ExitStack() as stack:
+        iptables("-N DOCKER-ISOLATION")  # as before docker 28, with the uplink for docker0
+        iptables(f"-A DOCKER-ISOLATION -i {BRIDGE} -o uplink -j DROP")
+        iptables("-I FORWARD -j DOCKER-ISOLATION")
+        stack.callback(iptables, "-D FORWARD -j DOCKER-ISOLATION")
+        cluster.at[A].call(lambda: asyncio.run(kernel.Kernel(SETTINGS).prepare()))
+        rules = iptables("-S")
+        assert cluster.ask(NEAR, CLIENT, A) == CLIENT
+        cluster.at[A].call(lambda: asyncio.run(kernel.Kernel(SETTINGS).prepare()))
+        assert iptables("-S") == rules
+
+
 def test_a_port_of_the_engine_is_closed_until_it_is_known(cluster: Cluster) -> None:
     db = replace(DB, firewalled=(MachinePort("udp", 6999, count=2),))
     with engine_publishes(cluster, "udp"), cluster.listen(NEAR, "udp") as server:

@@ -56,6 +56,8 @@ def _permits(settings: NetworkSettings) -> list[Permit]:
         Permit("filter", "FORWARD", f"-i {PORTS_LINK}", overrides=True),
         # docker 28 drops what comes for a port of a container that it has not published itself
         Permit("filter", "FORWARD", f"-d {settings.container_range} -m conntrack --ctstate DNAT", overrides=True),
+        # docker before 28 drops the answers if the client is a container in another of its networks
+        Permit("filter", "FORWARD", f"-i {BRIDGE} -m conntrack --ctstate DNAT --ctdir REPLY", overrides=True),
         Permit("filter", "OUTPUT", f"-o {ADMIT_OUT}"),
         # docker has such rules too, but not with "firewall-backend: nftables" or "iptables: false"
         Permit("filter", "FORWARD", f"-i {BRIDGE}"),
