@@ -171,6 +171,6 @@ async def test_an_answer_that_etcd_refuses_is_no_silence(
         yield Answer("x" * 1_700_000, 0)
 
     monkeypatch.setattr(remote_exec, "run", answer_at_length)
-    answer = await whole(etcd, Request("status", "u.service"))
+    answer = await whole(etcd, Request("restart", "u.service"))
     assert (answer.code, "request is too large" in answer.text) == (1, True)
-    assert "(status) cannot be answered" in caplog.text
+    assert "(restart) cannot be answered" in caplog.text
