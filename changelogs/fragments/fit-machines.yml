@@ -10,4 +10,5 @@ breaking_changes:
     fleet - ``site.yml`` installs ``unattended-upgrades``, with the distribution's settings, and hosts take turns at it. To go without, mask
     ``apt-daily-upgrade.timer`` before the upgrade.
 bugfixes:
+  - supervisor - the proxy reloads after an update of HAProxy's package, so that the update takes effect.
   - fleet - units that fleetd and the supervisor start get sockets instead of pipes, which the SELinux policy of Fedora CoreOS does not let through.

@@ -5,6 +5,7 @@
 
 import asyncio
 import csv
+import os
 import signal
 import socket
 import subprocess
@@ -233,3 +234,17 @@ async def test_requests_reach_each_replica_at_the_port_of_its_version(machine: M
             machine.view = replace(machine.view, endpoints={"a": running})
             await machine.update_proxy()
             assert {await machine.ask() for _try in range(4)} == {f"200 {one.address} 0" for one in running}
+
+
+async def test_an_update_of_haproxy_reloads_it_once(machine: Machine, tmp_path: Path, monkeypatch) -> None:
+    async def repair() -> str:
+        machine.proxy.forget()
+        await machine.update_proxy()
+        return next(line for line in (await proxy.ask("show info")).splitlines() if line.startswith("Pid: "))
+
+    (program := tmp_path / "haproxy").touch(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    before = await repair()
+    os.utime(program, (1, 1))
+    assert before != await repair() == await repair()
+    assert await machine.ask() == f"200 {OLD} 0"

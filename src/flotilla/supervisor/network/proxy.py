@@ -136,6 +136,11 @@ async def _switch_holding(backends: Iterable[str], state: str) -> None:
         await ask(f"set server {backend}/{holding.SERVER} state {state}")
 
 
+def _identify_program() -> int:
+    """Return a number that differs between builds of the installed HAProxy; 0 without one."""
+    return os.stat(path).st_mtime_ns if (path := shutil.which("haproxy")) else 0
+
+
 async def _running_version() -> str:
     try:
         lines = (await ask("show info")).splitlines()
@@ -243,7 +248,9 @@ class Proxy:
         self.backends = haproxy.map_backends(served)
         wanted = haproxy.configuration(view, served, os.path.exists(HAS_IPV6), _read_cookie_secret())
         lists = self._certificates(served)
-        version = hashlib.sha256(repr((wanted.lines, wanted.backends, wanted.holding, lists)).encode()).hexdigest()[:16]
+        # with the program, as a reload starts the one that an update has installed
+        parts = wanted.lines, wanted.backends, wanted.holding, lists, _identify_program()
+        version = hashlib.sha256(repr(parts).encode()).hexdigest()[:16]
         running = frozenset(
             one.address for _name, route in served if not route.is_forwarded for one in view.containers(route.service)
         )
