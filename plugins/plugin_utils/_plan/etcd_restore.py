@@ -51,9 +51,13 @@ def plan_etcd_restore(
     peers = {member["name"]: member["peer_url"] for member in members}
     root = secrets.stored(host, controller, secrets.ROOT).current if host.values["etcd_username"] is None else ""
     passwords = {name: secrets.stored(host, controller, name).current for name in (secrets.API, secrets.ENGINE)}
-    if root and passwords[secrets.API]:
-        passwords[secrets.UPKEEP] = secrets.derive_upkeep_password(root, passwords[secrets.API])
-    users = [
+    users: list[dict[str, t.Any]] = [
         {"name": name, "password": value, "update_password": "always"} for name, value in passwords.items() if value
     ]
+    if root and passwords[secrets.API]:
+        password = secrets.derive_upkeep_password(root, passwords[secrets.API])
+        # an older snapshot lacks this user, and so its role
+        users.append(
+            {"name": secrets.UPKEEP, "password": password, "update_password": "always", "roles": [secrets.ROOT]}
+        )
     return EtcdRestorePlan(problems or unconfirmed(host, loss), peers, f"{token}-{time}", snapshot, root, users)

@@ -212,3 +212,12 @@ def test_a_backup_says_where_the_snapshot_is():
     saved = "The snapshot is /var/backups/flotilla/etcd/blue-noon.snapshot on core-01, and"
     assert backup(fetch_to="snaps/").report == f"{saved} /ops/snaps/blue-noon.snapshot on the controller."
     assert backup().report.startswith(f"{saved} nowhere else: set etcd_backup_fetch_to")
+
+
+def test_a_restore_of_a_snapshot_from_before_the_user_for_upkeep_gives_it_its_role():
+    cluster = planned.three(fleet_etcd_auth_directory="/users")
+    files = planned.Memory(**{"/users/root": "r" * 40, "/users/fleet-api": "a" * 40})
+    plan = etcd_restore.plan_etcd_restore(
+        cluster.hosts["core-01"], cluster, files, members=MEMBERS, time="noon", here="/ops"
+    )
+    assert {user["name"]: user.get("roles") for user in plan.users} == {"fleet-api": None, "fleet-upkeep": ["root"]}
