@@ -25,6 +25,7 @@ from support.warm_python import warm_python
 
 from flotilla.common.unit.file import parse_unit
 from flotilla.fleetd.agent.local import LocalUnits, make_local
+from flotilla.fleetd.maintenance.reboot import LOCK
 from flotilla.runtime.state_files import StateFiles
 from flotilla.store.keys import Keys
 from flotilla.store.model import LAUNCHED, LOADED, Assignment, encode_assignment
@@ -198,3 +199,23 @@ def test_a_recovery_that_has_failed_at_its_end_restores_a_snapshot_only_once(etc
         )
         assert (code, "the access keys ci are valid again" in said) == (2, True), said
         assert runs.read_text().count("\n") == restores
+
+
+@pytest.mark.parametrize(("holder", "held"), [("defragmentation-a", "etcd-playbook"), ("fleetd-a", "fleetd-a")])
+def test_a_play_that_silences_a_member_waits_for_a_defragmentation_and_keeps_off_the_next(etcd, tmp_path, holder, held):
+    def include(name):
+        return {"include_role": {"name": "flotilla.cluster.etcd", "tasks_from": name, "rolespec_validate": False}}
+
+    def expect(data):
+        read = {"flotilla.cluster.etcd_kv_info": {"keys": [LOCK]}, "register": "seen"}
+        return {**read, "failed_when": f"seen.data != {data!r}"}
+
+    is_brief = held != holder
+    hold = {"flotilla.cluster.etcd_kv": {"keys": [{"key": LOCK, "value": holder, "ttl": 6 if is_brief else 600}]}}
+    tasks = [hold, include("take_lock"), expect({LOCK: held})]
+    tasks += [include("release_lock"), expect({} if is_brief else {LOCK: holder})]
+    defaults = {"group/flotilla.cluster.etcd": {"endpoints": [etcd.url]}}
+    only = {"hosts": "one", "gather_facts": False, "module_defaults": defaults, "tasks": tasks}
+    (tmp_path / "play.yml").write_text(json.dumps([only]))
+    code, said = play(tmp_path / "play.yml", tmp_path)
+    assert (code, "changed=1" in said) == (0, True), said

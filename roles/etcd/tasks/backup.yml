@@ -54,9 +54,18 @@
         msg: "{{ __etcd_backup.report }}"
 
     # Only what is worth it: a member does not answer meanwhile.
-    - name: backup | Defragment the databases
-      flotilla.cluster.etcd_maintenance:
-        defragment: true
+    - name: backup | Make room
       when: __etcd_upgrading is not defined
-      # it is refused while a member is down, which is when a backup counts most
-      failed_when: false
+      block:
+        - name: backup | Take the lock
+          ansible.builtin.import_tasks: take_lock.yml
+
+        - name: backup | Defragment the databases
+          flotilla.cluster.etcd_maintenance:
+            defragment: true
+          when: __etcd_locked.left_alone is defined
+          # it is refused while a member is down, which is when a backup counts most
+          failed_when: false
+
+        - name: backup | Release the lock
+          ansible.builtin.import_tasks: release_lock.yml

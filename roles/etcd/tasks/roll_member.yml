@@ -2,6 +2,15 @@
 - name: roll_member | Restart one member and wait for a healthy cluster
   any_errors_fatal: true
   block:
+    - name: roll_member | Take the lock
+      ansible.builtin.import_tasks: take_lock.yml
+
+    - name: roll_member | Require a healthy cluster after waiting
+      flotilla.cluster.etcd_cluster_info:
+        members: "{{ __etcd_access.names }}"
+        wait: true
+      when: __etcd_locked.attempts | default(1) > 1
+
     # Others elect a leader only when they miss the old one; asked to, they have a new one at once.
     - name: roll_member | Transfer leadership
       flotilla.cluster.etcd_member:
@@ -23,3 +32,6 @@
         members: "{{ __etcd_access.names }}"
         wait: true
       when: not ansible_check_mode
+
+    - name: roll_member | Release the lock
+      ansible.builtin.import_tasks: release_lock.yml
