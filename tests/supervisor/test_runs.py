@@ -156,13 +156,15 @@ def test_the_mac_address_of_a_container_follows_from_its_ip_address(machine: Mac
     assert (body.get("MacAddress"), link.get("MacAddress")) == (expected, expected)
 
 
-def test_output_goes_straight_to_the_journal_unless_it_is_wanted_elsewhere(machine: Machine) -> None:
+def test_output_goes_to_a_rotated_file_unless_it_is_wanted_elsewhere(machine: Machine) -> None:
     def find_driver(config: dict[str, Any]) -> str | None:
         run_to_end(machine, machine.write_spec(config, EXIT="0"))
         (known,) = machine.containers.values()
         return known["HostConfig"].get("LogConfig", {}).get("Type")
 
-    assert [find_driver({}), find_driver({"log_driver": "local"})] == ["journald", "local"]
+    assert [find_driver({}), find_driver({"log_driver": "local"})] == ["json-file", "local"]
+    (machine.root / "daemon").write_text('{"log-driver": "journald"}')
+    assert find_driver({"init": True}) == "journald"
     (machine.root / "daemon").write_text('{"log-driver": "syslog"}')
     assert find_driver({}) is None
 

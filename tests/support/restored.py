@@ -123,6 +123,10 @@ def _make_copy(lab: Lab, set_up: Callable[[Lab], None], copy: Path) -> None:
     set_up(lab)
     with ThreadPoolExecutor() as pool:
         list(pool.map(lab.stop, lab.hosts))
+    # each supervisor makes its reserves anew, and a copy would write all their zeros
+    for folder in ("docker", "upper/var/lib/flotilla"):
+        for reserve in list(clusters.directory(lab.cluster).glob(f"*/{folder}/flotilla-reserve")):
+            shutil.rmtree(reserve)
     draft = copy.with_suffix(".draft")
     shutil.rmtree(draft, ignore_errors=True)
     (draft / "controller").mkdir(parents=True)

@@ -36,7 +36,11 @@ FAULTS = {
         " systemctl restart docker",
     ),
     "hung": ("systemctl kill --kill-whom=main -s STOP docker", "systemctl kill --kill-whom=main -s CONT docker"),
-    "full": ("fallocate --length=3G /var/lib/docker/filler || :", "rm /var/lib/docker/filler"),
+    "full": (
+        # with the room of the reserve, which the supervisor would free
+        "cd /var/lib/docker; fallocate --length=3G filler; rm -f flotilla-reserve/*; fallocate --length=3G filler || :",
+        "rm /var/lib/docker/filler",
+    ),
     "cut off": (f"nft 'table inet test {{ {_TUNNELS}; }}'", "nft delete table inet test"),
     "etcd stalls": ("systemctl kill -s STOP etcd", "systemctl kill -s CONT etcd"),
 }

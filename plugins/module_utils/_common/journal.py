@@ -10,6 +10,9 @@ import shlex
 
 #: Fields of what a replica's container has printed: its unit, by which ``--unit`` finds it, and its service.
 UNIT_FIELD, SERVICE_FIELD = "OBJECT_SYSTEMD_UNIT", "FLOTILLA_SERVICE"
+#: Fields of the pieces of a line that is longer than PIECE_BYTES, as docker has them.
+ID_FIELD, NUMBER_FIELD, LAST_FIELD = "CONTAINER_PARTIAL_ID", "CONTAINER_PARTIAL_ORDINAL", "CONTAINER_PARTIAL_LAST"
+PIECE_BYTES = 16 * 1024
 
 # With --lines, journalctl 252 gives the first lines after --since, and applies --until to the journal's last lines.
 # Backwards, all versions count alike: so find the oldest of the wanted entries that way, and print from there.

@@ -53,10 +53,12 @@ from ..store.files import Cipher, FileStore
 from ..store.model import Target, Unit
 from . import diagnosis, draining, resources
 from .containers import Containers
+from .disk_guard import remove_reserves
 from .engine import Engine
 from .engine_network import EngineNetwork
 from .factory import Factory
 from .figures import Meter
+from .guards import guard_machine
 from .guests import Guests, list_routed_ports
 from .images import prune_images
 from .inspection import Inspection
@@ -417,6 +419,9 @@ class Supervisor:
                 self._containers.paused,
                 self._factory.files.written,
                 floating.list_held(),
+                self._factory.culprits.warnings,
+                self._factory.culprits.units,
+                self._vitals.engine_root,
             )
             if health != told or time.monotonic() >= due:
                 told, due = health, time.monotonic() + HEALTH_HEARTBEAT
@@ -526,6 +531,7 @@ class Supervisor:
         works += [self._vitals.run(), self._watch_proxy(), self._replicas.run(), prune_images(self._engine)]
         works += [self._factory.files.watch(self._on_change), self._guests.job.run(), self._streams.run()]
         works += [self._meter.run(), self._network.watch()]
+        works += [guard_machine(self._factory, self._vitals, self._on_change, self._await_change)]
         tasks = [asyncio.ensure_future(work) for work in (*works, stop.wait())]
         self._on_change()
         await _within(ETCD_SECONDS, self._tunnel.done())
@@ -554,6 +560,7 @@ async def _remove(settings: NetworkSettings) -> None:
     await kernel.remove(settings)
     engine = Engine()
     try:
+        await remove_reserves(engine)
         await engine.remove_stopped_replicas()
         await engine.remove_network()
     except OSError as error:  # the engine may be broken, and a machine has to be able to leave all the same

@@ -340,9 +340,14 @@ class Engine:
         async with self._open("PUT", f"/containers/{container}/archive", None, query, None, archive) as response:
             await response.read()
 
-    async def follow_output(self, container: Inspection, since: float) -> AsyncGenerator[list[tuple[int, bytes]], None]:
-        """Yield frames of what a container has written since a moment (seconds since the epoch), until it ends."""
-        query, rest = {"follow": "1", "stdout": "1", "stderr": "1", "since": f"{since:.9f}"}, b""
+    async def follow_output(
+        self, container: Inspection, since: float, tail: str = "all"
+    ) -> AsyncGenerator[list[tuple[int, bytes]], None]:
+        """Yield frames of what a container has written since a moment (seconds since the epoch), until it ends.
+
+        :param tail: the most lines of the past
+        """
+        query, rest = {"follow": "1", "stdout": "1", "stderr": "1", "since": f"{since:.9f}", "tail": tail}, b""
         async with self._open("GET", f"/containers/{container.id}/logs", None, query, None) as response:
             while data := await response.content.read(8192):
                 frames, rest = ([(1, data)], b"") if container.has_terminal else split_frames(rest + data)

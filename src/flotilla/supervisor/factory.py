@@ -24,6 +24,7 @@ from ..spec.replica import OneOff, ReplicaSpec
 from . import anonymous_volumes, host, resolve, volume_parts
 from .containers import FEW, Containers
 from .create_request import Json, build_endpoint, build_request, changes_health_check, inherit_health_check
+from .culprits import Culprits
 from .engine import Engine, RefusalError
 from .file_manager import FileManager
 from .images import Images
@@ -38,6 +39,7 @@ from .inspection import (
     UNIT_LABEL,
     Inspection,
 )
+from .logs import LogBudgets
 from .network.leases import derive_mac
 from .new_volumes import NewVolumes, pass_on_owners
 
@@ -115,6 +117,8 @@ class Factory:
         self.engine, self.containers, self.network, self._machine = engine, containers, network, machine
         self._images, self._mounting = Images(engine), asyncio.Lock()
         self.files = FileManager(engine, containers)
+        self.culprits = Culprits()
+        self.log_budgets = LogBudgets(self.culprits)
         self._turns = asyncio.Semaphore(max(os.cpu_count() or 1, FEW))
 
     @contextlib.asynccontextmanager

@@ -39,6 +39,7 @@ class Mounted(NamedTuple):
     target: str
     volume: str = ""
     is_anonymous: bool = False
+    is_writable: bool = True
 
 
 @dataclass(frozen=True)
@@ -53,6 +54,7 @@ class Inspection:
     :ivar checked_at: the Unix time at which that check has ended; 0 before the first
     :ivar address: in the cluster's network, while it runs
     :ivar published: its ports on the machine, while it runs
+    :ivar layer: the folder with the files that it has written, if the engine tells that
     """
 
     id: str
@@ -74,6 +76,7 @@ class Inspection:
     stop_signal: int = signal.SIGTERM
     stop_timeout: int = 10
     mounts: tuple[Mounted, ...] = ()
+    layer: str = ""
     published: tuple[MachinePort, ...] = ()
 
     @property
@@ -107,7 +110,8 @@ def _parse_health_command(config: Mapping[str, Any]) -> tuple[str, ...]:
 def _parse_mount(mount: Mapping[str, Any]) -> Mounted:
     volume = mount["Name"] if mount.get("Driver") == "local" else ""
     is_anonymous = bool(re.fullmatch("[0-9a-f]{64}", volume))
-    return Mounted(mount.get("Source", ""), mount["Destination"], "" if is_anonymous else volume, is_anonymous)
+    name = "" if is_anonymous else volume
+    return Mounted(mount.get("Source", ""), mount["Destination"], name, is_anonymous, mount.get("RW", True))
 
 
 def _parse_published(bindings: Mapping[str, Any]) -> tuple[MachinePort, ...]:
@@ -158,5 +162,6 @@ def _parse(known: Mapping[str, Any]) -> Inspection:
         stop_signal=_parse_signal(config.get("StopSignal")),
         stop_timeout=10 if config.get("StopTimeout") is None else int(config["StopTimeout"]),
         mounts=tuple(map(_parse_mount, known.get("Mounts") or ())),
+        layer=((known.get("GraphDriver") or {}).get("Data") or {}).get("UpperDir") or "",
         published=_parse_published(network.get("Ports") or {}),
     )

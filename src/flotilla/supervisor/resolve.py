@@ -106,14 +106,18 @@ def apply_client_settings(config: ContainerConfig) -> ContainerConfig:
 def choose_logging(config: ContainerConfig, name: str, unit: str) -> ContainerConfig:
     """Return the settings that bring a container's output to its unit's journal, unless the user has any.
 
-    Where the engine cannot write it there, ``logs.py`` copies it.
+    ``logs.py`` copies it there within a budget, unless docker is set to write there itself.
     """
     if config.log_driver or config.log_options:
         return ContainerConfig()
     if is_podman():
         return ContainerConfig(log_driver="k8s-file", log_options={"max-size": "50m"})
-    driver = _read_settings(DAEMON_SETTINGS).get("log-driver") or "json-file"
-    if driver not in ("json-file", "journald") or not os.path.lexists(UNLIMITED):
+    settings = _read_settings(DAEMON_SETTINGS)
+    if (driver := settings.get("log-driver") or "json-file") == "json-file":
+        # by itself docker never rotates a log
+        rotation = {"max-size": "10m", "max-file": "3"}
+        return ContainerConfig(log_driver=driver, log_options=rotation | (settings.get("log-opts") or {}))
+    if driver != "journald" or not os.path.lexists(UNLIMITED):
         return ContainerConfig()
     options = {"tag": name, "labels": f"{UNIT_FIELD},{REPLICA_SERVICE_LABEL}"}
     return ContainerConfig(log_driver="journald", log_options=options, labels={UNIT_FIELD: unit})

@@ -131,6 +131,8 @@ class UnitContainers:
 
     async def start(self, container: Inspection, main: Call) -> Inspection:
         """Start a container while the unit's main process waits, and return it as it is then. Raises OSError."""
+        if refusal := self.factory.culprits.find_refusal(container):
+            raise OSError(refusal)
         async with self.factory.take_turn():
             # In this order: a unit that is stopped either finds this file, or gets no container.
             (self.folder / "running" / container.id).touch()
@@ -164,7 +166,8 @@ class UnitContainers:
 
     def _copy_output(self, container: Inspection) -> None:
         if (position := self.folder / f"log-{container.id}").exists():
-            self.spawn("copy the output of", container.id, logs.LogCopy(self.factory.engine, container, position).run)
+            copy = logs.LogCopy(self.factory.engine, container, position, self.factory.log_budgets)
+            self.spawn("copy the output of", container.id, copy.run)
 
     async def note_end(self, container: str) -> None:
         """Wait for the last output of a container that has ended, and relieve the script of it."""

@@ -19,6 +19,7 @@ from ..common.unit.faults import DISK, ENGINE, MEMORY, NETWORK
 from ..messages.volumes import POOL_FOLDER, size_text
 from ..runtime.docker_api import SOCKET, is_podman
 from . import host, pool_repair
+from .disk_guard import STATE
 from .engine import Engine
 
 log = logging.getLogger(__name__)
@@ -34,7 +35,6 @@ RECOVERY_FIRST, RECOVERY_MOST, RELAPSE = 20.0, 600.0, 3600.0
 DISK_SECONDS = 30.0
 #: Free bytes below which a disk is full, and above which it is no longer.
 FULL, ROOMY = 32 << 20, 128 << 20
-STATE = "/var/lib/flotilla"
 
 
 class Faults:
@@ -85,11 +85,12 @@ def disk_problem(folder: str, least: int, root: str = host.ROOT) -> str:
     return ""
 
 
-def _probe_disks(engine_root: str, least: int) -> str:
+def _probe_disks(engine_root: str, least: int, count_lent: Callable[[str], int]) -> str:
     """Return the first problem of the machine's disks, or "". It blocks for as long as one, or the pool, does."""
     if os.path.ismount(POOL_FOLDER):
         disk_problem(POOL_FOLDER, 0)  # one that is read-only is repaired first, and judged then
-    return next(filter(None, (disk_problem(folder, least) for folder in (engine_root, STATE) if folder)), "")
+    problems = (disk_problem(folder, least + count_lent(folder)) for folder in (engine_root, STATE) if folder)
+    return next(filter(None, problems), "")
 
 
 def memory_problem(meminfo: str, pressure: Callable[[], str]) -> str:
@@ -132,8 +133,10 @@ class Vitals:
     ) -> None:
         self._engine, self._network_problem = engine, network_problem
         self._is_cut_off, self._changed = is_cut_off, changed
-        self._faults, self._root, self._repair_pool = Faults(), "", repair_pool
+        self._faults, self.engine_root, self._repair_pool = Faults(), "", repair_pool
         self._is_engine_silent = False
+        self.count_lent: Callable[[str], int] = lambda _folder: 0
+        """Returns the free bytes at a folder that are those of its reserve."""
 
     @property
     def faults(self) -> Mapping[str, str]:
@@ -175,9 +178,9 @@ class Vitals:
 
     async def _watch_disks(self) -> None:
         while True:
-            self._root = self._root or await self._engine.root()
+            self.engine_root = self.engine_root or await self._engine.root()
             begun, least = time.monotonic(), ROOMY if DISK in self._faults.current else FULL
-            look = asyncio.ensure_future(asyncio.to_thread(_probe_disks, self._root, least))
+            look = asyncio.ensure_future(asyncio.to_thread(_probe_disks, self.engine_root, least, self.count_lent))
             while not (await asyncio.wait([look], timeout=DISK_SECONDS))[0]:
                 self._see(DISK, "has a disk that does not answer: see 'journalctl -k' there", begun)
             self._see(DISK, problem := look.result() or await self._pool_problem(), begun)

@@ -16,12 +16,12 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 
-from ...common.journal import SERVICE_FIELD, UNIT_FIELD
+from ...common.journal import ID_FIELD, LAST_FIELD, NUMBER_FIELD, PIECE_BYTES, SERVICE_FIELD, UNIT_FIELD
 from ...common.unit.name import instance_of
 from ...messages import stream_calls as calls
 from ...messages.logs import PROXY, Line
 from ...runtime.link import Channel
-from .long_lines import ID_FIELD, LAST_FIELD, NUMBER_FIELD, PIECE_BYTES, Joiner, Piece
+from .long_lines import Joiner, Piece
 from .processes import start_process
 
 #: Seconds of a processor that a search may take on one machine, unless it follows.

@@ -16,12 +16,12 @@ from dataclasses import replace
 from operator import itemgetter
 
 from ...common import codec
+from ...common.journal import PIECE_BYTES
 from ...messages import stream_calls as calls
 from ...messages.logs import Line
 from ...runtime.link import GoneError, Link, MachineCall, Open
 from ...runtime.tasks import cancel_and_wait
 from .journal import ReadLogs
-from .long_lines import PIECE_BYTES
 
 #: Seconds for which a followed line waits for older ones of other machines.
 HOLD = 0.2

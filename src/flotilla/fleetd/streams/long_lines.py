@@ -11,10 +11,9 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from typing import NamedTuple
 
+from ...common.journal import ID_FIELD, NUMBER_FIELD
 from ...messages.logs import Line
 
-ID_FIELD, NUMBER_FIELD, LAST_FIELD = "CONTAINER_PARTIAL_ID", "CONTAINER_PARTIAL_ORDINAL", "CONTAINER_PARTIAL_LAST"
-PIECE_BYTES = 16 * 1024
 #: Pieces after which a line is broken: 512 KiB, which fit into a message between machines whatever their bytes are.
 MOST_PIECES = 32
 #: Lines that are asked for at a time, and those of which it is remembered that they were given.
