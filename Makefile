@@ -212,6 +212,10 @@ test-volumes: venv base ## volumes that move, are lost, copied and taken over; s
 test-healing: venv apt-lists base ## sick machines, replicas that fail, routes' keys, requests in deployments, DNS challenges and floating addresses
 	$(BIN)/pytest -v -rP tests/healing
 
+.PHONY: test-limits
+test-limits: venv apt-lists base ## one application floods disk, inodes, log, memory, processes and etcd, and hurts no other
+	$(BIN)/pytest -v tests/limits
+
 .PHONY: bench-healing
 bench-healing: venv base ## idle processor time beside 051072ef, Swarm with a sick docker, and faults at load 30 (LOAD_MINUTES=60)
 	@$(BIN)/python tests/bench/bench_healing.py
