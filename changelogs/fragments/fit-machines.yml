@@ -12,3 +12,4 @@ breaking_changes:
 bugfixes:
   - supervisor - the proxy reloads after an update of HAProxy's package, so that the update takes effect.
   - fleet - units that fleetd and the supervisor start get sockets instead of pipes, which the SELinux policy of Fedora CoreOS does not let through.
+  - supervisor - containers start under docker 29, which refused their MAC address, as requests now name a version of its API.

@@ -9,6 +9,7 @@ import asyncio
 import base64
 import json
 import os
+import re
 import socket
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
@@ -28,6 +29,8 @@ from .network.system import succeeds
 
 Json = dict[str, Any]
 
+#: The newest version of docker's API that is spoken. 1.52 refuses a container's ``MacAddress``, which older ones need.
+NEWEST_API = (1, 51)
 SECONDS = 30.0
 #: Seconds for a request that may copy an image's files into a volume, or remove many.
 SLOW_SECONDS = 900.0
@@ -136,12 +139,28 @@ class Engine:
         # a timeout of aiohttp 3.8, which Debian 12 has, leaves the task marked as cancelled
         no_limit = aiohttp.ClientTimeout(total=None)
         connector = aiohttp.UnixConnector(SOCKET, limit=0)
+        self._version: str | None = None
         self._session = aiohttp.ClientSession(
             connector=connector, timeout=no_limit, cookie_jar=aiohttp.DummyCookieJar()
         )
 
     async def close(self) -> None:
         await self._session.close()
+
+    async def _add_version(self, path: str) -> str:
+        """Return a path with the newest version of the API that both sides speak. podman's are taken as they are."""
+        if self._version is None:
+            self._version = "" if is_podman() else await self._negotiate()
+        return self._version + path
+
+    async def _negotiate(self) -> str:
+        try:
+            async with asyncio.timeout(SECONDS), self._session.head("http://docker/_ping") as response:
+                response.raise_for_status()
+                theirs = re.fullmatch(r"(\d+)\.(\d+)", response.headers.get("Api-Version", ""))
+        except (aiohttp.ClientError, TimeoutError) as error:
+            raise OSError(f"the container engine does not answer: {str(error) or 'timed out'}") from None
+        return "/v{}.{}".format(*min(NEWEST_API, (int(theirs[1]), int(theirs[2])))) if theirs else ""
 
     @asynccontextmanager
     async def _open(
@@ -154,10 +173,11 @@ class Engine:
         data: AsyncIterator[bytes] | None = None,
     ) -> AsyncIterator[aiohttp.ClientResponse]:
         """Send one request, and give its answer to be read within so many seconds."""
+        url = f"http://docker{await self._add_version(path)}"
         try:
             async with (
                 asyncio.timeout(seconds),
-                self._session.request(method, f"http://docker{path}", json=body, data=data, params=query) as response,
+                self._session.request(method, url, json=body, data=data, params=query) as response,
             ):
                 if response.status >= 400:
                     raise RefusalError(response.status, (await response.read()).decode(errors="replace"))
@@ -285,7 +305,7 @@ class Engine:
         return _pick(await self._exchange("POST", f"/containers/{container}/exec", body, {}, SECONDS), "Id")
 
     async def start_exec(self, name: str, has_terminal: bool) -> Attachment:
-        return await _hijack(f"/exec/{name}/start", {"Detach": False, "Tty": has_terminal})
+        return await _hijack(await self._add_version(f"/exec/{name}/start"), {"Detach": False, "Tty": has_terminal})
 
     async def find_exec_process(self, name: str) -> int:
         """Return the number of a command's process on this machine; 0 unless it runs."""
@@ -303,7 +323,8 @@ class Engine:
 
     async def attach(self, container: str) -> Attachment:
         """Connect to a container before it starts."""
-        return await _hijack(f"/containers/{container}/attach?stream=1&stdin=1&stdout=1&stderr=1", None)
+        path = await self._add_version(f"/containers/{container}/attach?stream=1&stdin=1&stdout=1&stderr=1")
+        return await _hijack(path, None)
 
     async def resize(self, path: str, size: Size) -> None:
         """Set the size of a terminal; ``path`` is ``/containers/ID`` or ``/exec/ID``."""
@@ -377,8 +398,10 @@ class Engine:
     async def events(self) -> AsyncIterator[Event | None]:
         """Yield None once events flow, and then each of them. Raises OSError."""
         filters = json.dumps({"type": ["container"], "event": [*_EVENTS, _COMMAND_ENDED]})
+        self._version = None  # events end when the engine does, and the next one may be another version
+        url = f"http://docker{await self._add_version('/events')}"
         try:
-            async with self._session.get("http://docker/events", params={"filters": filters}) as response:
+            async with self._session.get(url, params={"filters": filters}) as response:
                 response.raise_for_status()
                 yield None
                 async for line in response.content:

@@ -119,7 +119,9 @@ REMOVED = 500, {"cause": "no such container", "message": "container a5f4 does no
 async def play_answers(answers: list[tuple[int, object]]) -> AsyncIterator[engine.Engine]:
     """Yield the client of an engine that takes the status and the body of each answer from this list."""
 
-    async def answer(_request: web.BaseRequest) -> web.Response:
+    async def answer(request: web.BaseRequest) -> web.Response:
+        if request.path == "/_ping":
+            return web.Response()
         status, body = answers.pop(0)
         return web.json_response(body, status=status)
 
