@@ -7,6 +7,9 @@ minor_changes:
   - fleet - security updates that have waited for a week, and a clock that is over five seconds off, are notices.
 breaking_changes:
   - >-
+    docker - sudo and setuid programs work in new containers of applications, as under docker compose. To keep forbidding that, set
+    ``docker_daemon: {no-new-privileges: true}``, which restarts nothing, or a service's ``security_opt``.
+  - >-
     fleet - ``site.yml`` installs ``unattended-upgrades``, with the distribution's settings, and hosts take turns at it. To go without, mask
     ``apt-daily-upgrade.timer`` before the upgrade.
 bugfixes:

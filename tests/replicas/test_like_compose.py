@@ -9,7 +9,7 @@ import pytest
 import yaml
 from support import stand_in
 from support.differential import Facts, Observer, keep_portable, list_differences
-from support.on_one_host import Project
+from support.on_one_host import Project, script
 
 SHAPES = yaml.safe_load(Path(__file__).with_name("shapes.yaml").read_text())
 
@@ -33,3 +33,11 @@ def test_replicas_are_what_docker_compose_makes(project: Project, tmp_path: Path
     assert "www.shop 0\n" in theirs["shop", "plain", "1", "peers", "reboot"]
     assert theirs["shop", "published", "1", "ports", "reboot"].split() == ["published"] * 3 + ["closed"]
     assert list_differences("shop", ours, theirs if is_docker else keep_portable(theirs)) == []
+
+
+def test_a_process_can_gain_privileges_unless_its_service_forbids_that(project: Project) -> None:
+    idle = "trap exit TERM; sleep 1000 & wait"
+    project.describe({"web": script(idle), "strict": script(idle, security_opt=["no-new-privileges:true"])})
+    project.up()
+    ask = "docker exec $(docker ps --quiet --filter name=-{}-1) grep NoNewPrivs /proc/1/status"
+    assert [project.on(ask.format(name)).split()[1] for name in ("web", "strict")] == ["0", "1"]

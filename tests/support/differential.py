@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
+from flotilla.common.layout import REPLICA_DEFAULTS
 from support import docker_compose, stand_in
 from support.lab import CommandFailed, Lab
 from support.project_folder import Project
@@ -248,8 +249,13 @@ class Observer:
         def deploy(one: Application) -> str:
             return Project(self._lab, one.folder, one.name).flotilla(*one.options, "up", "--monitor=0", fails=None)
 
-        self.said |= {name: deploy(one) for name, one in self._applications.items()}
-        return self._observe_life(is_compose=False)
+        # docker compose has run under the role's no-new-privileges, so replicas must not have that lifted
+        self._run(f"test ! -e {REPLICA_DEFAULTS} || mv {REPLICA_DEFAULTS} {REPLICA_DEFAULTS}.aside")
+        try:
+            self.said |= {name: deploy(one) for name, one in self._applications.items()}
+            return self._observe_life(is_compose=False)
+        finally:
+            self._run(f"test ! -e {REPLICA_DEFAULTS}.aside || mv {REPLICA_DEFAULTS}.aside {REPLICA_DEFAULTS}")
 
 
 def keep_portable(facts: Facts) -> Facts:

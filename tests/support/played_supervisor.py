@@ -90,6 +90,7 @@ def _run(root: Path) -> None:
     resolve.UNLIMITED, resolve.DAEMON_SETTINGS, resolve.CLIENT_SETTINGS = str(ROOT), f"{ROOT}/daemon", f"{ROOT}/client"
     readiness.SETTLE = readiness.CHECK_SECONDS = readiness.CHECK_SECONDS_AT_UPDATE = replicas.SWEEP_SECONDS = 0.1
     readiness.LATE = readiness.SLOW = readiness.OTHER_PORTS = update.HANDOVER_SECONDS = update.SPARE_SECONDS = 0.3
+    resolve.REPLICA_DEFAULTS = f"{ROOT}/defaults"
     logs.JOURNAL = str(ROOT / "journal")
     replica.HEARTBEAT = update.EXTEND_SECONDS = 0.1
     calls._send_as = lambda _pid, _address, text: note(text)  # only root may speak for another process

@@ -23,6 +23,8 @@ BUNDLE_VERSION = f"{BUNDLES}/version"
 BUNDLE_PACKAGES = f"{BUNDLE}/packages.json"
 #: In memory: what our programs on a machine share.
 RUNTIME = "/run/flotilla"
+#: Options that role docker has the supervisor give to every container that does not set them itself.
+REPLICA_DEFAULTS = "/var/lib/flotilla/docker-replicas.json"
 #: Has a file for each scheduled job, in which its unit notes how its last run has ended.
 JOB_ENDS = f"{RUNTIME}/job-ends"
 #: Below ``RUNTIME``: has a file for each worker that was up and has just ended with 0, which is no crash.

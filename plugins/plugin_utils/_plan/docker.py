@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 
 from ansible.module_utils.common.dict_transformations import dict_merge
 
+from ...module_utils._common.layout import REPLICA_DEFAULTS
 from ...module_utils._common.unit.records import UNLIMITED_LINES
 from . import docker_files, docker_values
 from .hosts import Cluster, Controller, Host
@@ -327,6 +328,12 @@ class Machine:
         )
         return {"path": "/var/lib/flotilla/docker-in-use", "content": text, "restart": False}
 
+    def _replicas_file(self) -> File:
+        """Tell the supervisor which of the role's own defaults to lift, as docker has to restart to lose one."""
+        is_ours = self.daemon.get("no-new-privileges") and "no-new-privileges" not in self.wanted
+        settings = {"security_opt": ["no-new-privileges=false"] if is_ours else []}
+        return {"path": REPLICA_DEFAULTS, "content": json.dumps(settings) + "\n", "restart": False}
+
     def _listen_file(self) -> File:
         """The port belongs to systemd, so dockerd never opens one that its configuration does not guard."""
         # it is opened at boot before the network has its address
@@ -360,6 +367,7 @@ class Machine:
             *([self._in_use_file()] if self.in_use else []),
             self._script("docker-validate"),
             self._daemon_file(),
+            self._replicas_file(),
             *(self._rootless_files() if self.asked.rootless_user else self._live_restore_files()),
             *([self._listen_file()] if self.asked.listen else []),
         ]

@@ -15,7 +15,7 @@ from dataclasses import replace
 from typing import Any
 
 from ..common.journal import UNIT_FIELD
-from ..common.layout import RUNTIME, installed
+from ..common.layout import REPLICA_DEFAULTS, RUNTIME, installed
 from ..common.unit.name import expand, instance_of
 from ..common.unit.records import FILES
 from ..runtime.docker_api import is_podman
@@ -95,12 +95,20 @@ def _inline_profile(option: str) -> str:
     return f"seccomp={_read_text(match[1], 'security_opt')}" if match and not is_podman() else option
 
 
+def _list_default_options(config: ContainerConfig) -> list[str]:
+    """Return the security options that give a container docker's defaults in place of those of role docker."""
+    own = {re.split("[=:]", option)[0] for option in config.security_opt}
+    defaults = () if is_podman() else _read_settings(REPLICA_DEFAULTS).get("security_opt", ())
+    return [option for option in defaults if option.partition("=")[0] not in own]
+
+
 def apply_client_settings(config: ContainerConfig) -> ContainerConfig:
     """Return a configuration with what docker's clients add: proxies, and the text of a seccomp profile."""
     proxies = (_read_settings(CLIENT_SETTINGS).get("proxies") or {}).get("default") or {}
     named = {key.replace("Proxy", "_proxy"): str(value) for key, value in proxies.items()}
     environment = {**named, **{name.upper(): value for name, value in named.items()}, **config.environment}
-    return replace(config, environment=environment, security_opt=[*map(_inline_profile, config.security_opt)])
+    options = [*map(_inline_profile, config.security_opt), *_list_default_options(config)]
+    return replace(config, environment=environment, security_opt=options)
 
 
 def choose_logging(config: ContainerConfig, name: str, unit: str) -> ContainerConfig:

@@ -77,3 +77,16 @@ def test_the_time_service_is_started_once(paths, is_started):
 
 def test_a_first_boot_installs_a_time_service_unless_the_image_has_one():
     assert "'systemd-timesyncd | time-daemon'" in str(cloud_config._installation(False)["files"][1]["content"])
+
+
+@pytest.mark.parametrize(
+    ("seen", "daemon", "options"),
+    [
+        ({}, {}, ["no-new-privileges=false"]),
+        ({}, {"no-new-privileges": True}, []),
+        ({"docker": {"settings": {"no-new-privileges": True}}}, {}, []),
+    ],
+)
+def test_replicas_lose_the_restriction_of_the_role_and_keep_that_of_the_user(seen, daemon, options):
+    file = list_files(planned(seen, docker_daemon=daemon), MACHINE)["/var/lib/flotilla/docker-replicas.json"]
+    assert (json.loads(file["content"]), file["restart"]) == ({"security_opt": options}, False)
