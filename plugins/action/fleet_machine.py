@@ -23,7 +23,7 @@ from ...src.flotilla.client.relocation import Outcome, Relocation
 from ...src.flotilla.client.standbys import NoStandbyError, await_standbys, find_standbys
 from ...src.flotilla.common.unit.events import Events
 from ...src.flotilla.common.unit.records import KEPT, Machine, Unit, choose_machine, with_names
-from ...src.flotilla.deploy.reachability import await_addresses
+from ...src.flotilla.deploy.reachability import await_addresses_after_move
 from ...src.flotilla.messages.errors import CtlError
 
 MACHINE_ID = "/etc/machine-id"
@@ -124,7 +124,7 @@ def _follow(
         _await_copies(cluster, machine, asked)
     homeless = {unit: with_names(step.text, machines) for unit, step in outcome.pending.items()}
     moved = relocation.list_applications() if asked["drained"] and not asked["allow_downtime"] else ()
-    warnings = [text for name in moved for text in await_addresses(cluster, name, seconds=asked["timeout"])]
+    warnings = [text for name in moved for text in await_addresses_after_move(cluster, name, seconds=asked["timeout"])]
     return {"homeless": homeless, "warnings": warnings}
 
 

@@ -3,10 +3,15 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What a drain waits for beside its units: a backup that has begun, and the addresses of applications."""
 
+import json
+
 import pytest
+from release_cluster import SECONDS
 from shop import Shop
+from support.wait import wait
 from test_backups import SAVE
 from test_data_modules import once, play
+from test_flotilla import play_states
 from test_operations import await_first_backup, holding
 from test_release_verdicts import later
 from test_started_again import deploy
@@ -38,3 +43,12 @@ def test_a_drain_fails_if_an_address_no_longer_answers(site: Shop) -> None:
     assert "shop-web does not answer at" in site.refused("drain", "core-a")
     result = play(site, once("fleet_machine", "drain", machine="core-a", drained=True, timeout=5))["drain"]
     assert (result["failed"], "shop-web does not answer at" in result["msg"]) == (True, True), result
+
+
+def test_a_drain_does_not_miss_the_address_of_a_replica_that_is_down_elsewhere(site: Shop, monkeypatch) -> None:
+    site.ok("scale", "worker=3")
+    play_states(site, "shop-web@1.service", monkeypatch)("activating", "auto-restart")
+    wait("the crash", SECONDS, lambda: len({row["state"] for row in json.loads(site.ok("ps", "--format=json"))}) > 1)
+    site.cluster.outcomes[8080] = TIMED_OUT
+    said = site.ok("drain", "core-b")
+    assert ("worker" in said, "answer" in said) == (True, False), said

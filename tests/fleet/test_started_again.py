@@ -77,3 +77,13 @@ def test_what_has_answered_is_known_after_a_release_that_was_rolled_back(site: S
     assert "was rolled back" in deploy(site, "web:2")[1]
     site.cluster.outcomes[8080] = TIMED_OUT
     assert "and did before" in site.refused("restart")
+
+
+def test_an_address_whose_backend_was_stopped_is_a_warning(shop: Shop) -> None:
+    services = {"web": {"image": "web", "ports": ["8080:80"], "depends_on": ["api"]}, "api": {"image": "api"}}
+    (shop.folder / "compose.yaml").write_text(json.dumps({"name": "shop", "services": services}))
+    shop.ok("up")
+    shop.ok("stop", "api")
+    shop.cluster.outcomes[8080] = TIMED_OUT
+    assert "warning: shop-web does not answer at" in shop.ok("restart", "web")
+    assert "and did before" in shop.refused("start", "web")

@@ -19,6 +19,8 @@ from ..messages.machine_requests import MachineRequest
 from ..messages.releases import ClusterState, Release
 from ..plan.addresses import list_addresses, order_machines
 from ..plan.reachability import AddressTrial, find_lost, format_key, list_advice, list_answered
+from ..spec.deployment import Deployment
+from ..spec.order import find_needed
 
 #: Seconds that an address has to answer again, and between two tries. No watch has given its service time to warm up.
 RETURN_SECONDS, PAUSE_SECONDS = 60.0, 2.0
@@ -54,13 +56,20 @@ def try_addresses(cluster: Cluster, release: Release, before: ClusterState) -> l
     return trial.conclude(identify_firewalls(cluster, trial.list_suspect_machines()))
 
 
+def _list_unable(state: ClusterState) -> set[str]:
+    """Return the services that depend on one that the user has stopped."""
+    services = (Deployment.from_json(state.release.description) or Deployment("")).services
+    running = {unit.service for unit in state.own_units if unit.state == "launched"}
+    return {service.name for service in services if not running.issuperset(find_needed(service, services))}
+
+
 def await_addresses(
     cluster: Cluster, application: str, units: Collection[str] | None = None, seconds: float = math.inf
 ) -> list[str]:
     """Return when the addresses of services that were started again answer, by the rule for a release.
 
     Raises CtlError for one that has answered before. Returns a warning for each other one that does not, as it may be
-    closed on purpose.
+    closed on purpose, and for one whose service depends on a stopped one.
 
     :param units: the names of those that were started; None for all of the application
     :param seconds: what is left of the caller's time
@@ -71,7 +80,9 @@ def await_addresses(
         started = [unit for unit in state.own_units if units is None or unit.name in units]
         trial = _try(cluster, state.release, state)
         tried = list(zip(trial.addresses, trial.conclude({}), strict=True))
-        lost = find_lost(started, tried, list_answered(state.application, trial.addresses))
+        unable = _list_unable(state)
+        able = [unit for unit in started if unit.service not in unable]
+        lost = find_lost(able, tried, list_answered(state.application, trial.addresses))
         if not lost:
             keys = {format_key(address.route) for address in trial.addresses}
             return [report.message for report in find_lost(started, tried, keys)]
@@ -80,6 +91,12 @@ def await_addresses(
             texts = "; ".join(f"{report.message}, and did before" for report in lost[:3])
             raise CtlError("\n  ".join([f"The replicas of {application} are started, but {texts}", *advice]))
         time.sleep(PAUSE_SECONDS)
+
+
+def await_addresses_after_move(cluster: Cluster, application: str, seconds: float = math.inf) -> list[str]:
+    """Do as :func:`await_addresses` when what has moved is up: a replica that is down then has another reason."""
+    up = {unit.name for unit in cluster.state(application).own_units if unit.up}
+    return await_addresses(cluster, application, up, seconds)
 
 
 def list_untried(release: Release, before: ClusterState) -> list[AddressReport]:

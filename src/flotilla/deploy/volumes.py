@@ -19,7 +19,7 @@ from ..messages.times import format_iso_time
 from ..messages.volumes import BACKUP, RECORDED, STANDBY, MovePlan, StandbyStatus, VolumeStatus
 from .data_operations import Deadline, read_patiently
 from .follow import await_network
-from .reachability import await_addresses
+from .reachability import await_addresses_after_move
 from .replicas import AwaitGoals
 
 
@@ -132,5 +132,5 @@ def follow_move(
     warnings, has_started = [], any(unit.desired_state == "launched" for unit in units)
     for application in sorted({volume.application for volume in plan.volumes} - {""}) if units else ():
         await_network(cluster, application)
-        warnings += await_addresses(cluster, application, seconds=deadline.left) if has_started else []
+        warnings += await_addresses_after_move(cluster, application, seconds=deadline.left) if has_started else []
     return warnings

@@ -20,7 +20,7 @@ from ...client.standbys import NoStandbyError, await_standbys, find_standbys
 from ...common.unit.name import is_machine_id
 from ...common.unit.progress import DONE, ENDED, FAILED, UNPLACED, WAITING, Goal, Patience, Progress, progress
 from ...common.unit.records import Machine, Unit, UnitState
-from ...deploy.reachability import await_addresses
+from ...deploy.reachability import await_addresses_after_move
 from ...messages.errors import CtlError, UsageError
 from ...messages.service_names import name_in_cluster
 from .show import metadata_text
@@ -103,7 +103,7 @@ def _await_addresses(session: Session, relocation: Relocation) -> int:
     """Wait until the applications whose replicas have moved answer; 1 if one does not, with the reason."""
     try:
         for application in relocation.list_applications():
-            for text in await_addresses(Cluster(session), application):
+            for text in await_addresses_after_move(Cluster(session), application):
                 err(f"WARNING: {text}")
     except CtlError as error:
         err(str(error))
