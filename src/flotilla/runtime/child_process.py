@@ -27,17 +27,17 @@ async def start_child(
     # each of our ends closes itself once the other one is closed
     with ExitStack() as their_ends:
 
-        async def open_output() -> tuple[asyncio.StreamReader, socket.socket]:
+        async def open_output() -> tuple[asyncio.StreamReader, int]:
             (ours, theirs), reader = socket.socketpair(), asyncio.StreamReader(limit)
             their_ends.enter_context(theirs)
             await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), ours)
-            return reader, theirs
+            return reader, theirs.fileno()
 
-        async def open_input() -> tuple[asyncio.WriteTransport, socket.socket]:
+        async def open_input() -> tuple[asyncio.WriteTransport, int]:
             ours, theirs = socket.socketpair()
             their_ends.enter_context(theirs)
             transport, _protocol = await loop.connect_write_pipe(lambda: protocol, ours)
-            return transport, theirs
+            return transport, theirs.fileno()
 
         to_input, stdin = await open_input() if has_input else (None, DEVNULL)
         output, stdout = await open_output()

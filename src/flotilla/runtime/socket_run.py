@@ -15,8 +15,9 @@ def run_on_socket(words: Sequence[str], text: str = "", merges_errors: bool = Fa
     """Return a program's exit status and output. It must read its input, ``text``, before it writes much."""
     ours, theirs = socket.socketpair()
     with ours, theirs:
-        stdin, stderr = theirs if text else subprocess.DEVNULL, theirs if merges_errors else None
-        with subprocess.Popen(words, stdin=stdin, stdout=theirs, stderr=stderr) as process:
+        stdout = theirs.fileno()
+        stdin, stderr = stdout if text else subprocess.DEVNULL, stdout if merges_errors else None
+        with subprocess.Popen(words, stdin=stdin, stdout=stdout, stderr=stderr) as process:
             theirs.close()
             output = bytearray()
             with suppress(ConnectionError):  # it has ended without reading its input, and its status tells why
