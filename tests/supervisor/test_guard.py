@@ -6,6 +6,7 @@
 import asyncio
 import os
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -181,3 +182,87 @@ def test_the_service_with_most_tasks_is_killed_when_containers_have_half_of_all(
     write(tmp_path / "cgroups/system.slice/docker-id-db.scope/pids.events", "max 3")
     process_guards.TaskGuard(lambda: containers[:1], known).look()
     assert known.warnings[0].startswith("the service db starts more processes than it may have")
+
+
+def test_who_starts_on_a_disk_that_is_short_is_not_blamed_for_its_first_bytes() -> None:
+    growth = Growth[str](250)
+    for free in (5000, 200):
+        growth.see(free)
+    for size in (0, 1):
+        growth.note("new", size)
+    assert (growth.is_short, growth.find_culprits()) == (True, [])
+
+
+@pytest.fixture
+def small_disk(tmp_path, monkeypatch):
+    """A disk of 32 MiB with a database of 16, and a function that lets its guard look at containers."""
+
+    def read_usage(_path: str) -> SimpleNamespace:
+        free = 32 * MIB - sum(path.stat().st_size for path in folder.rglob("*") if path.is_file())
+        return SimpleNamespace(f_frsize=1, f_blocks=32 * MIB, f_bfree=free, f_bavail=free, f_files=0, f_favail=0)
+
+    async def look(*containers: Inspection) -> None:
+        for _round in range(3):
+            await disk.look(lambda: containers)
+            await asyncio.gather(*disk._bytes.measuring.values())
+
+    folder, known = tmp_path / "disk", Culprits()
+    write(folder / "db/tables", "x" * 16 * MIB)
+    monkeypatch.setattr(os, "statvfs", read_usage)
+    monkeypatch.setattr(disk_guard, "kill", lambda _containers: None)
+    disk = disk_guard.Disk(str(folder), str(folder), known)
+    db = make_container("db", 11, mounts=(Mounted(f"{folder}/db", "/data"), Mounted("an-image", "/image")))
+    return SimpleNamespace(folder=folder, known=known, look=look, db=db)
+
+
+async def test_a_stopped_service_is_not_blamed_for_a_restore_of_its_volume(small_disk, monkeypatch) -> None:
+    await small_disk.look(small_disk.db)
+    monkeypatch.setattr(disk_guard, "ENDED_SECONDS", 0)
+    write(small_disk.folder / "db/restored", "x" * 11 * MIB)
+    await small_disk.look(replace(small_disk.db, pid=0))
+    assert not small_disk.known.warnings
+
+
+async def test_a_failed_measurement_is_no_empty_volume(small_disk) -> None:
+    (small_disk.folder / "db").rename(small_disk.folder / "aside")
+    await small_disk.look(small_disk.db)
+    (small_disk.folder / "aside").rename(small_disk.folder / "db")
+    write(small_disk.folder / "image", "x" * 11 * MIB)
+    await small_disk.look(small_disk.db)
+    assert not small_disk.known.warnings
+
+
+async def test_a_disk_that_never_had_room_for_a_reserve_gives_one_more_start(small_disk, monkeypatch) -> None:
+    write(small_disk.folder / "images", "x" * 12 * MIB)
+    await small_disk.look(small_disk.db)
+    write(small_disk.folder / "db/sort", "x" * (5 * MIB // 2))
+    await small_disk.look(small_disk.db)
+    assert small_disk.known.find_refusal(small_disk.db)
+    monkeypatch.setattr(culprits, "BARRED_SECONDS", 0)
+    await small_disk.look(small_disk.db)
+    assert not small_disk.known.find_refusal(small_disk.db)
+
+
+async def test_a_large_database_is_not_blamed_for_a_kill_elsewhere_and_keeps_no_mark(tmp_path) -> None:
+    def use(size: int, kills: int = 0, own_kills: int = 0) -> None:
+        write(tmp_path / "proc/meminfo", f"MemTotal: 1024000 kB\nMemAvailable: {(1000 - size) << 10} kB")
+        write(tmp_path / "proc/vmstat", f"oom_kill {kills}")
+        write(tmp_path / "cgroups/system.slice/docker-id-db.scope/memory.stat", f"anon {size * MIB}")
+        write(tmp_path / "cgroups/system.slice/docker-id-db.scope/memory.events", f"oom_kill {own_kills}")
+        guard.look()
+
+    db, known = make_container("db", 11), Culprits()
+    write(score := tmp_path / "proc/11/oom_score_adj", 0)
+    write(tmp_path / "proc/meminfo", "MemTotal: 1024000 kB")
+    guard = process_guards.MemoryGuard(lambda: [db], known, lambda: False)
+    use(100)
+    use(880)
+    use(880, kills=1)
+    assert (score.read_text(), known.units) == ("1000", ())
+    use(880, kills=2, own_kills=1)
+    assert known.units == ("db@1.service",)
+    task = asyncio.create_task(guard.run())
+    await asyncio.sleep(0)
+    task.cancel()
+    await asyncio.wait([task])
+    assert score.read_text() == "0"

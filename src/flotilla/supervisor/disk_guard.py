@@ -14,6 +14,7 @@ import os
 import re
 import shutil
 import stat
+import time
 from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path, PurePath
@@ -36,6 +37,8 @@ STATE = "/var/lib/flotilla"
 RESERVE, RESERVE_FILES = "flotilla-reserve", 256
 #: Bytes of the reserve, and the bytes and inodes that containers have to leave free. Of a small disk it is an eighth.
 MARGIN_BYTES, MARGIN_INODES = 256 << 20, 10_000
+#: Seconds after its end for which a container can be blamed. Later, others write to its volumes, as a restore does.
+ENDED_SECONDS = 10.0
 _INODES_A_SECOND = 50_000
 _MEASURE_SECONDS, _MEASURED_AT_ONCE = 600, 8
 
@@ -81,7 +84,7 @@ def list_places(container: Inspection, device: str, engine_root: str) -> list[Pl
     options = "".join(mount.options for mount in read_mounts(container.pid) if mount.point == "/")
     layers = [container.layer] if container.layer else re.findall("upperdir=([^,]+)", options)
     places = [Place(layer, container.id) for layer in layers]
-    places += [Place(mount.source) for mount in container.mounts if mount.is_writable and mount.source]
+    places += [Place(mount.source) for mount in container.mounts if mount.is_writable and mount.source.startswith("/")]
     # a file server that hangs is never asked; a volume in the pool is a link from the engine's disk
     near = {device, find_device(engine_root, mounts, engine_root)}
     places = [place for place in places if find_device(place.path, mounts, engine_root) in near]
@@ -147,6 +150,7 @@ class _Gauge:
         self.growth, self.speed, self._option = Growth[Place](margin), speed, option
         self.measuring: dict[Place, asyncio.Task[None]] = {}
         self.was_short = False
+        self.asked: set[Place] = set()
         self._wanted: set[Place] = set()
         self._turns = asyncio.Semaphore(_MEASURED_AT_ONCE)
 
@@ -163,7 +167,10 @@ class _Gauge:
             while place in self._wanted:
                 async with self._turns:
                     self._wanted.remove(place)
-                    size = int((await run(*words, seconds=_MEASURE_SECONDS)).partition("\t")[0] or 0)
+                    told = await run(*words, seconds=_MEASURE_SECONDS)
+                if not told:  # as 0, all that it has would count as growth the next time
+                    continue
+                size = int(told.partition("\t")[0])
                 if place.layer_of and self._option != "--inodes":
                     size += await asyncio.to_thread(_measure_unlinked, container)
                 self.growth.note(place, size)
@@ -188,6 +195,8 @@ class Disk:
         self._gauges = [self._bytes, self._inodes] if usage.f_files else [self._bytes]  # btrfs counts no inodes
         self._places: dict[str, tuple[int, list[Place]]] = {}
         """By the ids of containers, the process that each had when they were listed."""
+        self._runs: dict[str, tuple[str, float]] = {}
+        """By the ids of containers, their latest start, and when they last were known to run."""
         self._roots_bytes, self._has_tried_again, self._is_first = 0, False, True
         self.lent = 0
         """Bytes of the reserve that were freed though no container was to blame. The disk is full without them."""
@@ -211,16 +220,25 @@ class Disk:
                 writers.setdefault(place, []).append(container)
         return writers
 
+    def _note_runs(self, containers: Collection[Inspection]) -> None:
+        before, self._runs = self._runs, {}
+        for container in containers:
+            known = before.get(container.id)
+            is_idle = known and not container.pid and known[0] == container.started_at
+            self._runs[container.id] = before[container.id] if is_idle else (container.started_at, time.monotonic())
+
     def _survey(self, gauge: _Gauge, writers: dict[Place, list[Inspection]]) -> None:
         growth = gauge.growth
         growth.keep(writers)
         is_due = growth.begin_survey() or growth.is_short != gauge.was_short
         gauge.was_short = growth.is_short
         for place, containers in writers.items():
-            if place.layer_of and not (self._is_first or growth.knows(place) or place in gauge.measuring):
+            is_new = place not in gauge.asked
+            if is_new and place.layer_of and not self._is_first:
                 growth.note(place, 0)  # it was made just now
-            if is_due or not (growth.knows(place) or place in gauge.measuring):
+            if is_new or is_due:
                 gauge.measure(place, containers[0])
+        gauge.asked = set(writers)
 
     async def _judge(self, gauge: _Gauge, writers: dict[Place, list[Inspection]]) -> None:
         places = gauge.growth.find_culprits()
@@ -228,7 +246,9 @@ class Disk:
             return  # the writer would take what is freed
         # a folder grows with those in it
         places = [place for place in places if not any(other.path.startswith(f"{place.path}/") for other in places)]
-        guilty = [container for place in places for container in writers[place]]
+        suspects = (container for place in places for container in writers[place])
+        since = time.monotonic() - ENDED_SECONDS
+        guilty = [container for container in suspects if container.pid or self._runs[container.id][1] > since]
         deed = (
             f"has filled the disk of {self._folder}{' with files' if gauge is self._inodes else ''}, and was stopped:"
             " make room there, and it starts again; or remove it with 'flotilla down'"
@@ -249,13 +269,14 @@ class Disk:
         if has_room and count == RESERVE_FILES:
             self._has_tried_again = False
             self._culprits.pardon(self._folder)
-        elif not self._has_tried_again and 2 * count >= RESERVE_FILES and self._bytes.growth.has_ordinary_room:
+        elif not self._has_tried_again and self._bytes.growth.has_ordinary_room:
             # a database removes its temporary files when it starts
             self._has_tried_again = self._culprits.pardon(self._folder)
 
     async def look(self, list_containers: ListContainers) -> float:
         """Look once, and return the seconds in which the disk could run short. Raises OSError."""
-        writers = await self._find_writers([*list_containers()])
+        self._note_runs(containers := [*list_containers()])
+        writers = await self._find_writers(containers)
         for gauge, free in zip(self._gauges, await self._read_free(), strict=True):
             gauge.growth.see(*free)
             self._survey(gauge, writers)

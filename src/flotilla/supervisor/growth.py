@@ -80,7 +80,8 @@ class Growth(Generic[K]):
         if not grown:
             return []
         first = max(grown, key=grown.__getitem__)
-        if 3 * sum(grown.values()) < self._before[first][1] - self.free:
+        # who has come late has seen little of the loss
+        if 3 * sum(grown.values()) < max(self._before[first][1] - self.free, self._distance / 2):
             return []
         return [user for user, size in grown.items() if 2 * size >= grown[first]]
 

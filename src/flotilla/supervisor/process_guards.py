@@ -77,6 +77,12 @@ def _measure_memory(container: Inspection) -> int:
     return sum(status["RssAnon"] + status["VmSwap"] for status in processes) << 10
 
 
+def _count_kills(container: Inspection) -> int | None:
+    """Return how many of its processes the kernel has killed; None if it has ended, or the kernel does not count."""
+    group = _find_cgroup(container)
+    return _read_numbers(group / "memory.events").get("oom_kill") if group else None
+
+
 def _set_score(container: Inspection, score: str) -> None:
     for pid in list_processes(container):
         with suppress(OSError):  # it has ended
@@ -94,6 +100,7 @@ class MemoryGuard:
         self._growth = Growth[tuple[str, int]]((_read_numbers(host.PROCESSES / "meminfo")["MemTotal"] << 10) / 8)
         self._marked: list[tuple[Inspection, str]] = []
         """The containers that the kernel kills first, with the scores that they had."""
+        self._own_kills: dict[str, int | None] = {}
         self._kills, self._is_first = 0, True
 
     def _mark(self, containers: Iterable[Inspection]) -> None:
@@ -105,6 +112,11 @@ class MemoryGuard:
         for container, _score in self._marked:
             _set_score(container, "1000")
         self._kills = _read_numbers(host.PROCESSES / "vmstat")["oom_kill"]
+        self._own_kills = {container.id: _count_kills(container) for container, _score in self._marked}
+
+    def _was_hit(self, container: Inspection) -> bool:
+        """Return whether a kill by the kernel can have been in it. Another container may have met its mem_limit."""
+        return (kills := _count_kills(container)) is None or kills != self._own_kills[container.id]
 
     def look(self) -> float:
         """Look once, and return the seconds until the next look."""
@@ -115,7 +127,8 @@ class MemoryGuard:
                 kill(marked)
             if is_exhausted or _read_numbers(host.PROCESSES / "vmstat")["oom_kill"] > self._kills:
                 deed = "has used up the memory, and was killed: give it a mem_limit"
-                self._culprits.blame(marked, _MEMORY, deed, Sanction.KILLED)
+                killed = marked if is_exhausted else [*filter(self._was_hit, marked)]
+                self._culprits.blame(killed, _MEMORY, deed, Sanction.KILLED)
                 self._mark(() if is_exhausted else marked)
             if growth.spare > 0:
                 self._mark(())
@@ -134,8 +147,11 @@ class MemoryGuard:
         return (free - growth.floor) / BYTES_A_SECOND
 
     async def run(self) -> None:
-        while True:
-            await asyncio.sleep(min(max(self.look(), LOOK_LEAST), LOOK_MOST))
+        try:
+            while True:
+                await asyncio.sleep(min(max(self.look(), LOOK_LEAST), LOOK_MOST))
+        finally:
+            self._mark(())  # the next supervisor would not know of the marks
 
 
 class TaskGuard:
