@@ -3,11 +3,12 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The copy of a container's output to the journal."""
 
+import asyncio
 import re
 from unittest.mock import MagicMock, Mock
 
 from flotilla.common.journal import PIECE_BYTES
-from flotilla.supervisor import host, logs
+from flotilla.supervisor import engine, host, logs, unit_containers
 from flotilla.supervisor.culprits import Culprits
 from flotilla.supervisor.inspection import NAME_LABEL, REPLICA_SERVICE_LABEL, Inspection
 
@@ -48,3 +49,37 @@ async def test_a_flood_is_cut_at_its_budget_but_for_its_last_lines(tmp_path, mon
     assert (b"left out" in sent[-logs.LAST_LINES - 1], sent[-1]) == (True, b"8999")
     assert budgets.spend(make_container("calm"), 1000) == 0
     assert [text.split()[2] for text in known.warnings] == ["loud"]
+
+
+async def test_a_copy_that_lags_goes_on_after_its_last_line(tmp_path, monkeypatch) -> None:
+    async def follow_output(_container, since, _tail):
+        for second in (second for second in range(1, 5) if second + 999e-9 >= since):
+            yield [(1, b"1970-01-01T00:00:%02d.000000999Z line %d\n" % (second, second))]
+            if second == 2:
+                raise OSError("the engine restarts")
+
+    async def send(_copy, _journal, _stream, entry):
+        sent.append(entry[8:-1])
+
+    (position := tmp_path / "position").write_text("0.5")
+    monkeypatch.setattr(logs, "socket", MagicMock())
+    monkeypatch.setattr(logs.LogCopy, "_send", send)
+    monkeypatch.setattr(engine, "is_podman", lambda: False)
+    sent, container = [], Inspection("id", "web", {NAME_LABEL: "web"})
+    for _supervisor in range(2):
+        await logs.LogCopy(Mock(follow_output=follow_output), container, position, Mock(spend=lambda *_: 0)).run()
+    assert sent == [b"line 1", b"line 2", b"line 3", b"line 4"]
+
+
+async def test_the_end_of_a_job_waits_for_a_copy_that_makes_progress(tmp_path, monkeypatch) -> None:
+    async def copy() -> None:
+        for moment in range(25):
+            logs.note_position(own.folder / "log-id", moment)
+            await asyncio.sleep(0.01)
+
+    monkeypatch.setattr(host, "STATE", tmp_path)
+    monkeypatch.setattr(unit_containers, "OUTPUT_SECONDS", 0.2)
+    own = unit_containers.UnitContainers("job.service", Mock())
+    task = own.spawn("copy the output of", "id", copy)
+    await own.note_end("id")
+    assert task.result() is None  # it raises unless the copy has come to its end

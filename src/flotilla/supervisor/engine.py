@@ -132,6 +132,11 @@ async def _hijack(path: str, body: Json | None) -> Attachment:
     return attached
 
 
+def has_stamps(container: Inspection) -> bool:
+    """Return whether each frame of its output begins with its time. podman tells that only in whole seconds."""
+    return not (container.has_terminal or is_podman())
+
+
 class Engine:
     """Every call raises OSError when the engine does not answer, or refuses."""
 
@@ -369,6 +374,8 @@ class Engine:
         :param tail: the most lines of the past
         """
         query, rest = {"follow": "1", "stdout": "1", "stderr": "1", "since": f"{since:.9f}", "tail": tail}, b""
+        if has_stamps(container):
+            query["timestamps"] = "1"
         async with self._open("GET", f"/containers/{container.id}/logs", None, query, None) as response:
             while data := await response.content.read(8192):
                 frames, rest = ([(1, data)], b"") if container.has_terminal else split_frames(rest + data)

@@ -16,6 +16,7 @@ import socket
 import time
 from collections.abc import Iterator
 from contextlib import aclosing, suppress
+from datetime import datetime
 from pathlib import Path
 
 from ..common.journal import ID_FIELD, LAST_FIELD, NUMBER_FIELD, PIECE_BYTES, SERVICE_FIELD, UNIT_FIELD
@@ -23,7 +24,7 @@ from ..runtime.rate_limit import RateLimit
 from . import host
 from .containers import is_alive
 from .culprits import Culprits, Sanction
-from .engine import Engine, RefusalError
+from .engine import Engine, RefusalError, has_stamps
 from .inspection import NAME_LABEL, REPLICA_SERVICE_LABEL, Inspection
 
 JOURNAL = "/run/systemd/journal/socket"
@@ -31,6 +32,7 @@ JOURNAL = "/run/systemd/journal/socket"
 ENTRY_BYTES = 400
 #: Beyond its budget, a container's last lines are copied at its end, and else after so many seconds at least.
 LAST_LINES, SKIP_SECONDS = 100, 10.0
+_STAMP = re.compile(rb"(\d{4}-\d\d-\d\dT[-+.:\dZ]+) ")
 _SKIPPED = b"(lines are left out, as this service logs too much; 'docker logs' on its machine has the latest)"
 
 
@@ -145,16 +147,21 @@ class LogCopy:
         """Copy until the output ends and return 0, or until the budget does and return the seconds to leave out."""
         since, streams = float(self._position.read_text("ascii") or time.time()), dict[int, Lines]()
         granted, seconds = 0 if tail == "all" else LAST_LINES, 0.0
+        is_stamped = has_stamps(self._container)
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as journal:
             journal.connect(JOURNAL)
             async with aclosing(self._engine.follow_output(self._container, since, tail)) as batches:
                 async for batch in batches:
-                    arrived, size = time.time(), 0
+                    arrived, size, stamp = time.time(), 0, None
                     for stream, data in batch:
-                        for entry in streams.setdefault(stream, Lines()).feed(data):
+                        stamp = _STAMP.match(data) if is_stamped else None
+                        for entry in streams.setdefault(stream, Lines()).feed(data[stamp.end() :] if stamp else data):
                             await self._send(journal, stream, entry)
                             size, granted = size + ENTRY_BYTES + len(entry), granted - 1
-                    note_position(self._position, arrived)
+                    if stamp:  # the copy may lag; the margin is for the nanoseconds that a float lacks
+                        note_position(self._position, datetime.fromisoformat(stamp[1].decode()).timestamp() + 2e-6)
+                    elif batch:
+                        note_position(self._position, arrived)
                     if (wait := self._budgets.spend(self._container, size)) and granted < 0:
                         seconds = max(wait, SKIP_SECONDS)
                         break
@@ -169,6 +176,14 @@ class LogCopy:
     async def _send(self, journal: socket.socket, stream: int, entry: bytes) -> None:
         priority = b"PRIORITY=3\n" if stream == 2 else b"PRIORITY=6\n"  # as docker's own driver has them
         await asyncio.get_running_loop().sock_sendall(journal, self._head + priority + entry)
+
+
+def read_position(path: Path) -> str:
+    """Return what ``note_position`` has noted, or ""."""
+    try:
+        return path.read_text("ascii")
+    except OSError:  # its output is not copied
+        return ""
 
 
 def note_position(path: Path, moment: float) -> None:

@@ -25,8 +25,8 @@ from .factory import Factory
 from .inspection import Inspection
 
 log = logging.getLogger(__name__)
-#: Seconds for which the last output of a container is waited for.
-OUTPUT_SECONDS = 3.0
+#: Seconds for which the last output of a container is waited for, and how often while its copy makes progress.
+OUTPUT_SECONDS, OUTPUT_ROUNDS = 3.0, 4
 
 
 @dataclass(frozen=True)
@@ -171,10 +171,15 @@ class UnitContainers:
 
     async def note_end(self, container: str) -> None:
         """Wait for the last output of a container that has ended, and relieve the script of it."""
-        await self.await_task("copy the output of", container, OUTPUT_SECONDS)
+        position = self.folder / f"log-{container}"
+        for _round in range(OUTPUT_ROUNDS):
+            before = logs.read_position(position)
+            await self.await_task("copy the output of", container, OUTPUT_SECONDS)
+            if logs.read_position(position) == before:
+                break
         if copy := self._tasks.get(("copy the output of", container)):
             copy.cancel()
-        for path in (self.folder / "running" / container, self.folder / f"log-{container}"):
+        for path in (self.folder / "running" / container, position):
             path.unlink(missing_ok=True)
 
     async def stop(self, container: str) -> None:
