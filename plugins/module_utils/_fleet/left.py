@@ -9,7 +9,6 @@ from __future__ import annotations
 import typing as t
 
 from .._common.config import normal_prefix
-from .._common.network import APPLICATION_KEYS
 from .._common.unit.name import is_machine_id
 from .._etcd.auth import Names, Step
 from .._etcd.client import prefix_end, request_delete, request_range, unmodified
@@ -51,7 +50,7 @@ class Left(t.NamedTuple):
 def read_left(client: EtcdClient, machines: t.Iterable[str], prefix: str, names: Names) -> Left:
     """Of these names, and of fleet's keys, those of machines that are neither named nor present.
 
-    Machines of other fleets on the same etcd are left out: their roles are about keys that are not below ``prefix``.
+    Machines of other fleets on the same etcd are left out: their roles read another prefix.
 
     :param names: who was there before this call: a machine that registers meanwhile had its user before
     """
@@ -70,7 +69,7 @@ def read_left(client: EtcdClient, machines: t.Iterable[str], prefix: str, names:
     roles, others = _left_behind(names.roles, stay), set()
     for role in sorted(roles):
         permissions = client.call("/auth/role/get", {"role": role}).objects("perm")
-        if not all(item.octets("key").startswith((below.encode(), APPLICATION_KEYS.encode())) for item in permissions):
+        if permissions and below.encode() not in {item.octets("key") for item in permissions}:
             others.add(role)
     return Left(Names(roles - others, _left_behind(names.users, stay) - others), below, keys)
 
