@@ -73,6 +73,8 @@
     - name: Encrypt each file again
       flotilla.cluster.fleet_file:
         reencrypt: true
+        # one request reads and writes all project files, which may have several hundred MB
+        request_timeout: 3600
       register: __reencrypted
 
     - name: Fail for files that no key decrypts

@@ -9,3 +9,7 @@ bugfixes:
   - >-
     project files - they could fill etcd, which then took no write from anybody. A release whose new files do not fit below 40% of
     etcd's quota is refused before anything is sent.
+  - >-
+    rotate_secrets.yml, revoke.yml - they gave up after ten seconds of encrypting the stored files again, which large project files exceed.
+  - >-
+    role fleet - with ``fleet_coreos_compat``, a machine that had left the inventory kept its user of etcd.
