@@ -17,6 +17,8 @@ from memory_etcd import MemoryEtcd, file_store
 from shop import WEB, send
 from support import docker_compose
 from support.wait import wait
+from test_data_modules import FILE, once, play
+from test_operations import await_first_backup
 
 from flotilla import etcd
 from flotilla.common.protocol import OURS
@@ -27,13 +29,14 @@ from flotilla.deploy.apply import Options, apply
 from flotilla.deploy.errors import RefusedError
 from flotilla.deploy.follow import Observer
 from flotilla.deploy.sources import Sources
+from flotilla.fleetd.protection import verify
 from flotilla.fleetd.releases import pieces, space
 from flotilla.fleetd.releases.store import ConflictError
 from flotilla.node import saved_release
 from flotilla.plan import project_files
 from flotilla.plan.errors import PlanError
 from flotilla.spec.deployment import Deployment
-from flotilla.spec.project_files import Piece, ProjectFiles, encode_content, unpack
+from flotilla.spec.project_files import FOLDER, Entry, Piece, ProjectFiles, encode_content, unpack
 from flotilla.spec.request import PieceUpload
 from flotilla.spec.service import Service
 from flotilla.store.files import Cipher, File, FileStore
@@ -126,6 +129,45 @@ def test_large_files_reach_machines_and_come_back_with_a_rollback(shop, endpoint
     assert not [key for key in endpoints.keys if "/Tree." in key]
 
 
+def test_large_files_come_back_after_down(shop):
+    first = write_files(shop.folder, "a")
+    shop.up(1, web=MOUNT)
+    assert "/www" in shop.ok("config")
+    shop.ok("down")
+    shop.cluster.run(shop.cluster.store.files.remove_abandoned(time.time() + 60))
+    assert "Sending" not in shop.up(1, web=MOUNT)
+    assert read_on_machine(shop) == first
+    write_files(shop.folder, "a")
+    shop.up(1, web=MOUNT)
+    shop.ok("down")
+    shop.ok("rollback", "1")
+    assert read_on_machine(shop) == first
+
+
+def test_clones_get_large_files_and_take_none_of_their_source_with_them(shop, monkeypatch):
+    monkeypatch.setattr(verify, "MONITOR_SECONDS", 0)
+    shop.cluster.volumes["a"], contents = {"shop_data"}, write_files(shop.folder, "a")
+    services = FILE["services"] | {"web": {"image": "web:1", "volumes": ["./html:/www:ro"]}}
+    (shop.folder / "compose.yaml").write_text(json.dumps(FILE | {"services": services}))
+    shop.ok("up")
+    await_first_backup(shop)
+    stored = shop.cluster.run(shop.cluster.store.files.list_pieces())
+    shop.ok("verify")
+    assert "Sending 0.6 MB" in shop.ok("up", "-p", "preview", "--clone=shop")
+    assert (shop.starts("shop-verify-web@1.service"), shop.starts("preview-web@1.service")) == (1, 1)
+    shop.ok("-p", "preview", "down", "--yes")
+    assert shop.cluster.run(shop.cluster.store.files.list_pieces()) == stored
+    assert read_on_machine(shop) == contents
+
+
+def test_the_module_sends_large_files(shop):
+    contents = write_files(shop.folder, "a", "b")
+    shop.write(1, web=MOUNT)
+    results = play(shop, *(once("deploy", key, compose=["compose.yaml"], monitor=0) for key in ("first", "again")))
+    assert [(result["failed"], result["changed"]) for result in results.values()] == [(False, True), (False, False)]
+    assert read_on_machine(shop) == contents
+
+
 def test_a_new_leader_reads_no_files(shop, monkeypatch):
     shop.up(1, web="environment: {A: b}")
     read, real = [], MemoryEtcd.range
@@ -195,6 +237,32 @@ def test_pieces_that_an_earlier_version_has_stored_stay_in_use(site, monkeypatch
         return {path.rpartition("/")[2]: content async for path, content in members if "/project/" in path}
 
     assert asyncio.run(read_backup()) == write_files(site.folder / "shop")
+
+
+OLD_PIECE = "shop/Tree.html.top.0@56aed15a21ad27e9"
+#: As ee67caf9 has stored them, with the key of ``file_store``.
+OLD_RECORDS = {
+    f"/t/file/{OLD_PIECE}": (
+        '{"data": "pmQebxSRxHsIx6wZmzTu/1JhVWeZGFx+hJ8xz41C8Bsed/FZ+MmHOn+X2lwJzyoJIB/WXkG/FeotMPudv0xTGw88S3Qme1cQ0ks'
+        "SzUn35Ks3T9XQNHjzuogEBqq1QbG5hVgDhbawRbjsy8RGlaPSfBQBw/PUVyF6bA5x5/yheJhB2AynZmzb+WFKtiwbpOvmr1ypEkC3FSSFL8d"
+        'I3wlQw784Zgc6", "mode": "0400"}'
+    ),
+    "/t/release/shop/1": '{"files":["shop/Tree.html.top.0@56aed15a21ad27e9"]}',
+}
+
+
+async def test_a_piece_in_the_old_format_is_found_read_and_kept(tmp_path, monkeypatch):
+    monkeypatch.setattr(client_pieces, "INLINE_MAX", 0)
+    files, client = file_store(tmp_path), client_pieces.Pieces("shop")
+    await etcd.write(files.etcd, [etcd.op_put(*record) for record in OLD_RECORDS.items()])
+    tree = [Entry("", FOLDER, 0o755), Entry("a", content=encode_content(b"\xff\0old"))]
+    deployment, name = client.take_from(Deployment("shop", trees={"html": tree})), OLD_PIECE.partition("@")[0]
+    assert await pieces.find_versions(files, deployment, ()) == [(name, OLD_PIECE, False)]
+    await pieces.check_trees(files, deployment, {name: OLD_PIECE}, ())
+    assert await files.remove_unused("shop/") == []
+    assert await files.read([OLD_PIECE]) == [File(OLD_PIECE, client.contents[0].content, "0400")]
+    await files.etcd.txn([], [etcd.op_delete("/t/release/shop/1")])
+    assert (await files.remove_unused("shop/"), files.etcd.server.keys) == ([OLD_PIECE], {})
 
 
 def test_a_rotation_of_the_key_changes_no_unit(site):
@@ -271,6 +339,22 @@ def test_pieces_that_no_release_has_come_to_name_are_removed(site):
     asyncio.run(site.files.remove_abandoned(time.time() + 60))
     assert asyncio.run(site.files.names()) == used
     assert not [key for key in site.server.keys if "never" in key]
+
+
+async def test_a_piece_stays_that_a_release_names_while_unused_ones_are_removed(tmp_path, monkeypatch):
+    files = file_store(tmp_path)
+    for name in ("top.0", "top.1"):  # of an interrupted deployment
+        await files.put_piece(f"shop/Tree.t.{name}", b"a")
+    needed, real = (await files.names())[0], files.etcd.txn
+
+    async def store_release_first(*arguments):
+        monkeypatch.undo()
+        await real([], [etcd.op_put(files.keys.release("shop", 1), json.dumps({"files": [needed]}))])
+        return await real(*arguments)
+
+    monkeypatch.setattr(files.etcd, "txn", store_release_first)
+    await files.remove_abandoned(time.time() + 60)
+    assert await files.names() == [needed]
 
 
 def test_a_release_whose_pieces_have_not_arrived_is_not_stored(site, monkeypatch):

@@ -291,18 +291,33 @@ class FileStore:
         await self._remove_unused([name for name, piece in (await self.list_pieces()).items() if piece.time < before])
 
     async def _remove_unused(self, names: Sequence[str], dry_run: bool = False, alone: bool = False) -> list[str]:
+        unused, revision = await self._find_unused(names, alone)
+        if dry_run:
+            return unused
+        places = (self.keys.file, self.keys.piece, self.keys.piece_content)
+        gone, step = list[str](), e.MAX_TXN_OPS // len(places)
+        while unused:
+            # a release that has been stored meanwhile may name them
+            guard = e.if_unchanged_since(self.keys.all("release"), revision)
+            removals = [e.op_delete(key(name)) for name in unused[:step] for key in places]
+            if (await self.etcd.txn([guard], removals)).succeeded:
+                gone, unused = gone + unused[:step], unused[step:]
+            else:
+                unused, revision = await self._find_unused(unused, alone)
+        return gone
+
+    async def _find_unused(self, names: Sequence[str], alone: bool) -> tuple[list[str], int]:
+        """Return those of some names that no unit or release has, and the revision at which the releases were read."""
         if not names:
-            return []
+            return [], 0
         used: set[str] = set()
         for kind in ("unit", "assign", "release"):
-            for kv in (await self.etcd.prefix(self.keys.all(kind))).kvs:
+            listing = await self.etcd.prefix(self.keys.all(kind))
+            for kv in listing.kvs:
                 used |= references(kv.value.decode("utf-8", "replace"))
                 used.update(_list_versions(kv.value) if kind == "release" else ())
-        gone = [name for name in names if name not in used and (alone or f"{name.partition('/')[0]}/" not in used)]
-        places = (self.keys.file, self.keys.piece, self.keys.piece_content)
-        for start in range(0, 0 if dry_run else len(gone), step := e.MAX_TXN_OPS // len(places)):
-            await self.etcd.txn([], [e.op_delete(key(name)) for name in gone[start : start + step] for key in places])
-        return gone
+        unused = [name for name in names if name not in used and (alone or f"{name.partition('/')[0]}/" not in used)]
+        return unused, listing.revision
 
     async def read(self, wanted: Iterable[str]) -> Sequence[File]:
         """The files of these references. :class:`FileError` when one is not there; a group may be empty."""
