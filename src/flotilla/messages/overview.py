@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from .verdict import Verdict
+from .what_if import MachineLoss, WhatIf
 
 #: How a run of a job stands. One that is cut was stopped, or its machine was lost, or nobody knows whether it began.
 RUNNING, SUCCEEDED, FAILED, TIMED_OUT, CUT = "running", "succeeded", "failed", "timed out", "cut"
@@ -140,6 +141,7 @@ class Overview:
     """All applications with the cluster's ``problems``, or the one that was asked for.
 
     ``etcd`` says of each member whether it answers. ``lacks_alarms``: there is neither a command nor a heartbeat.
+    ``what_if`` and ``drain`` are there only if the query has asked for them.
     """
 
     applications: tuple[ApplicationView, ...] = ()
@@ -147,6 +149,8 @@ class Overview:
     etcd: Mapping[str, bool] = field(default_factory=dict)
     problems: tuple[Problem, ...] = ()
     lacks_alarms: bool = False
+    what_if: WhatIf | None = None
+    drain: MachineLoss | None = None
 
 
 NO_ALARMS = "Nobody would be told of a failure: set fleet_notify_command or fleet_heartbeat_url, and run site.yml"

@@ -391,6 +391,7 @@ def _add_machines(parser: argparse.ArgumentParser) -> None:
 
 def _add_drain(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--keep-volumes", action="store_true", help="as for a reboot: services with data stop and wait")
+    parser.add_argument("--dry-run", action="store_true", help="show what would not run, and change nothing")
     _add_machines(parser)
 
 

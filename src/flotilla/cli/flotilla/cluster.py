@@ -9,17 +9,32 @@ from ...client.session import out
 from ...common.unit.api import error_message
 from ...messages.errors import CtlError, UsageError
 from ...messages.overview import NO_ALARMS
+from ...messages.what_if import Effect
 from ..fleetctl import machines
 from ..fleetctl.commands import COMMANDS
 from .context import Context
+from .show import fetch_overview
 
 #: Seconds that the command and the heartbeat may take together.
 _ALARM_SECONDS = 120.0
 _VARIABLES = {"command": "fleet_notify_command", "heartbeat": "fleet_heartbeat_url"}
 
 
+def _predict_drain(context: Context) -> int:
+    """Exit with 1 if a service would be down."""
+    query = [("drain", context.session.machine(text).id) for text in context.arguments.machines]
+    loss = fetch_overview(context, [*query, ("volumes", "keep" if context.arguments.keep_volumes else "move")]).drain
+    if loss is None:
+        raise CtlError("this fleetd cannot try a drain: run site.yml")
+    sentences = loss.list_sentences() or ["all that runs would go on running"]
+    out("\n".join(f"With {loss.machine} drained, {text}" for text in sentences))
+    return int(any(cost.effect in (Effect.WAITS, Effect.NO_ROOM) for cost in loss.costs))
+
+
 def drain_command(context: Context) -> int:
     context.set_flags(COMMANDS["drain"].flags, keep_volumes=context.arguments.keep_volumes)
+    if context.arguments.dry_run:
+        return _predict_drain(context)
     return machines.drain(context.session, context.arguments.machines)
 
 

@@ -19,6 +19,7 @@ from ...messages.errors import CtlError
 from ...messages.overview import FAILED, NO_ALARMS, ApplicationView, Figures, Overview, Problem, ReplicaView, Usage
 from ...messages.releases import MONITORING
 from ...messages.service_names import explain_unknown, require_history, short_name
+from ...messages.what_if import MachineLoss
 from ..fleetctl.table import render, to_json
 from .context import Context
 
@@ -53,10 +54,15 @@ def _fetch(context: Context, kind: type[T], path: str, query: Sequence[tuple[str
         raise CtlError(f"what answers is not fleet's API: {error}") from None
 
 
+def fetch_overview(context: Context, query: Sequence[tuple[str, str]]) -> Overview:
+    """Return what fleetd shows of the cluster. Raises CtlError."""
+    return _fetch(context, Overview, "/overview", query)
+
+
 def fetch_application(context: Context, with_addresses: bool = False) -> ApplicationView:
     """Return the application that the command line means. Raises CtlError."""
     query = [("application", context.name), *[("addresses", "1")] * with_addresses]
-    return _fetch(context, Overview, "/overview", query).applications[0]
+    return fetch_overview(context, query).applications[0]
 
 
 def _choose(application: ApplicationView, words: Sequence[str]) -> list[str]:
@@ -157,10 +163,17 @@ def _summarise(application: ApplicationView) -> list[object]:
     return [application.name, running, release.number, release.state, release.verdict, format_minute(release.created)]
 
 
+def _describe_losses(losses: Sequence[MachineLoss]) -> list[str]:
+    """Return a line for each cost, and one for all machines that have none."""
+    lines = [f"  If {loss.machine} dies: {text}" for loss in losses for text in loss.list_sentences()]
+    free = [loss.machine for loss in losses if not loss.list_sentences()]
+    return [*lines, f"  If {' or '.join(free)} dies: nothing is lost"] if lines and free else lines
+
+
 def status_command(context: Context) -> int:
     """Exit with 1 if anything needs attention. Without a quorum a machine still has its notices."""
     try:
-        overview = _fetch(context, Overview, "/overview")
+        overview = fetch_overview(context, [("what_if", "1")])
     except CtlError as error:
         notices = (Problem(str(one["text"])) for one in context.session.client.notices())
         overview = Overview(problems=(Problem(f"the cluster does not answer: {error}", is_wrong=True), *notices))
@@ -180,6 +193,8 @@ def status_command(context: Context) -> int:
                 ]
             )
         )
+    if overview.what_if:
+        out("\n".join([overview.what_if.summary, *_describe_losses(overview.what_if.machines), ""]))
     out("\n- ".join(["Needs attention:", *attention]) if attention else "Nothing needs attention.")
     if overview.lacks_alarms:
         err(NO_ALARMS)

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -19,8 +20,9 @@ from ...messages.service_names import choose_services, explain_missing, require_
 from ...plan.addresses import list_addresses
 from ..data.standby_verdict import judge_standbys
 from ..leader.notices import Notice
+from ..leader.records import ClusterRecords
 from ..leader.verifications import judge_verifications
-from ..releases import observe, overview
+from ..releases import observe, overview, what_if
 from ..streams.figures import gather_figures
 from .answers import ApiError
 from .applications import Applications, read_name
@@ -36,6 +38,22 @@ def _may_see(problem: Problem) -> bool:
     if problem.application or problem.unit:
         return client.sees_all or client.sees(problem.application)
     return client.sees_all or bool(problem.state)
+
+
+async def _add_forecasts(answer: Overview, records: ClusterRecords, request: web.Request) -> Overview:
+    """Add what deaths of machines would cost for ``what_if``, and what a drain would for the ids in ``drain``."""
+    client = get_client()
+    if "what_if" in request.query and records.presence:
+        losses = await asyncio.to_thread(what_if.predict_deaths, records)
+        shown = losses if client.sees_all else [what_if.confine(loss, client.sees) for loss in losses]
+        answer = replace(answer, what_if=what_if.summarise(shown, is_confined=not client.sees_all))
+    if machines := list(dict.fromkeys(request.query.getall("drain", ()))):
+        if absent := [machine for machine in machines if machine not in records.presence]:
+            raise ApiError(404, f"machine {records.host_name(absent[0])} is not present, so a drain would move nothing")
+        moves_volumes = request.query.get("volumes") != "keep"
+        loss = await asyncio.to_thread(lambda: what_if.Forecast(records).predict_drain(machines, moves_volumes))
+        answer = replace(answer, drain=loss if client.sees_all else what_if.confine(loss, client.sees))
+    return answer
 
 
 class Overviews:
@@ -74,7 +92,8 @@ class Overviews:
         problems = list_problems(records, applications, self._notices(), time.time()) if wanted is None else ()
         listed = tuple(overview.list_machines(records))
         shown, lacks_alarms = tuple(filter(_may_see, problems)), self._applications.lacks_alarms
-        return record_answer(Overview(tuple(applications), listed, records.etcd_members, shown, lacks_alarms))
+        answer = Overview(tuple(applications), listed, records.etcd_members, shown, lacks_alarms)
+        return record_answer(await _add_forecasts(answer, records, request))
 
     async def get_figures(self, request: web.Request) -> web.Response:
         """Answer with the figures of each service that has containers; with ``day`` also with those of the last day."""

@@ -92,6 +92,12 @@ def return_wait(steady: float, missing: float) -> float:
     return RETURN_SECONDS - missing if steady < missing + RETURN_SECONDS else 0.0
 
 
+def must_stop(records: ClusterRecords, name: str, target: Target, machine: str) -> bool:
+    """Return whether a unit waits for its lost machine's fence. What counts is what the machine was told."""
+    copy = records.assigns.get((machine, name))
+    return bool(target.leaves) or (copy is not None and requirements(name, copy.options).on_partition == "stop")
+
+
 def next_pause(pause: float, left: float) -> float:
     """Seconds from the coming plan to the next at the least.
 
@@ -368,8 +374,8 @@ class LeaderLoop:
             machine = target.leaves or target.machine
             if machine not in self._lost:
                 continue
-            missing, must_stop = moment - self._lost[machine], self._must_stop(name, target, machine)
-            promisers = list_promisers(self.records, machine, units=[name]) if must_stop else set()
+            missing, is_fenced = moment - self._lost[machine], must_stop(self.records, name, target, machine)
+            promisers = list_promisers(self.records, machine, units=[name]) if is_fenced else set()
             promised = self.promises.count_left(self.records, machine, promisers, self.grace)
             if (left := boot_wait(booted, time.time(), missing)) > 0:
                 waiting[name] = f"waits for machine {machine}, which may still be booting, as all others have just done"
@@ -377,7 +383,7 @@ class LeaderLoop:
                 waiting[name] = f"waits for machine {machine}, which may be alive, as etcd has failed others, too"
             elif silence := (left := promised) == math.inf and explain_silence(self.records, machine, promisers):
                 waiting[name] = f"waits, since {silence}"
-            elif must_stop and (left := max(self.grace - missing, promised)) > 0:
+            elif is_fenced and (left := max(self.grace - missing, promised)) > 0:
                 waiting[name] = f"waits until machine {machine}, which was lost, has surely stopped it"
             else:
                 continue
@@ -398,11 +404,6 @@ class LeaderLoop:
         booted = [one.booted for one in self.records.presence.values()]
         waits = boot_wait(booted, time.time(), missing), return_wait(self._steady(moment), missing)
         return max(0.0, self.grace - missing, promised, *waits)
-
-    def _must_stop(self, name: str, target: Target, machine: str) -> bool:
-        """What counts is what the machine was told, whatever has become of the unit since."""
-        copy = self.records.assigns.get((machine, name))
-        return bool(target.leaves) or (copy is not None and requirements(name, copy.options).on_partition == "stop")
 
     def _takeover_limit(self, moment: float) -> int:
         """What :func:`takeover_limit` says of the machines that were lost lately."""

@@ -11,6 +11,7 @@ rolling updates count for units that ask for them.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from ...common.unit.claim import collision
@@ -37,11 +38,15 @@ class Planner(Placement):
 
     def run(self) -> tuple[Change, ...]:
         self.place_all()
+        return self.list_changes(self._names())
+
+    def list_changes(self, names: Iterable[str]) -> tuple[Change, ...]:
+        """Return what has to be written of these units once all are placed, or else the records that data lack."""
         machines = {name: self.fixed.get(name) or self.placed.get(name, "") for name in self.homes}
         placed = {name: one for name, one in machines.items() if one in self.hosts and name not in self.incomplete}
         if records := record_changes(self.given, self.data, placed):
             return records
-        return tuple(change for change in map(self._change, self._names()) if change is not None)
+        return tuple(change for change in map(self._change, names) if change is not None)
 
     def _names(self) -> list[str]:
         names = set(self.given.units) | set(self.given.targets) | set(self.held) | set(self.given.moves)

@@ -39,7 +39,7 @@ from ...store.model import Unit
 from ..host import calendar
 from ..leader.conflicts import Activity, Clearance, judge_release
 from ..leader.records import ClusterRecords
-from . import pieces, space
+from . import pieces, space, what_if
 from .clones import choose_copy
 from .secrets import SecretStore, to_stored
 from .store import ClusterView, ConflictError, MixedVersionsError, ReleaseStore
@@ -109,6 +109,11 @@ class Admission:
             _check_base(view.state.application, request)
         if plan.takeover:  # the client is about to stop containers for it
             _check_versions(view.records)
+        if not plan.refusals and what_if.changes_placement(view.records, plan.release.units):
+            records = await self._store.read_records()
+            losses = await asyncio.to_thread(what_if.find_new_costs, records, plan.release.units, plan.volumes)
+            shown = [what_if.confine(loss, {name}.__contains__) for loss in losses] if rights.read_held else losses
+            plan = replace(plan, warnings=(*plan.warnings, *what_if.list_warnings(shown)))
         return await _add_next_runs(plan)
 
     async def plan_seed(self, name: str, request: ReleaseRequest, copy: RestorePlan) -> RestorePlan:

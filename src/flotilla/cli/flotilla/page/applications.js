@@ -6,7 +6,7 @@ const REFRESH = 15;
 const LOG_LINES = 1000;
 const WELL = ["running", "completed", "scheduled", "exited"];
 
-const view = { applications: null, problems: [], name: "", chosen: "", stop: null, figures: null, timer: 0, nextRead: 0 };
+const view = { applications: null, problems: [], name: "", chosen: "", stop: null, figures: null, timer: 0, nextRead: 0, nextWhatIf: 0 };
 
 const minute = (seconds) => new Date(seconds * 1000).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" });
 const ago = (seconds) => {
@@ -254,8 +254,25 @@ function readSoon() {
     } catch { return; } // that the connection is lost is told above
     drawTroubles();
     drawApplications();
+    if (Date.now() > view.nextWhatIf) readWhatIf();
     document.body.dataset.read = "";
   }, Math.max(view.nextRead - Date.now(), 0));
+}
+
+/** Read what the death of each machine would cost. That takes fleetd longer, so nothing else waits for it. */
+async function readWhatIf() {
+  const begun = Date.now();
+  view.nextWhatIf = Infinity;
+  try {
+    const { what_if: { summary, may_die: mayDie, machines } } = await (await ask("GET", `${API}/overview?what_if=1`)).json();
+    const lines = machines.flatMap(({ machine, no_quorum: noQuorum, costs = [] }) => {
+      const texts = [noQuorum, ...costs.map(({ text, reason }) => (reason ? `${text} (${reason})` : text))].filter(Boolean);
+      return (texts.length ? texts : ["nothing is lost"]).map((text) => h("p", { textContent: `If ${machine} dies: ${text}` }));
+    });
+    fill($("what-if"), h("summary", { textContent: summary, className: mayDie ? "" : "wrong" }), ...lines);
+  } catch { fill($("what-if")); } // an old answer would promise too much
+  $("what-if").hidden = !$("what-if").firstChild;
+  view.nextWhatIf = Date.now() + Math.max(5000, 30 * (Date.now() - begun));
 }
 
 setInterval(() => {

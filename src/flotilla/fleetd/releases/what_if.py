@@ -1,0 +1,197 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Says what the loss or the drain of a machine would cost, by what a simulation of it leaves. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
+
+from ...common.unit.file import Requirements, requirements, runs_once
+from ...common.unit.records import BUILT
+from ...messages.releases import ReleaseUnit
+from ...messages.service_names import short_name
+from ...messages.volumes import Volume, VolumeStatus
+from ...messages.what_if import Cost, Effect, MachineLoss, WhatIf
+from ...store.model import LAUNCHED, Target, Unit
+from ..data.standby_verdict import judge_quorum
+from ..data.status import Statuses
+from ..leader.notices import is_on_trial
+from ..leader.records import ClusterRecords
+from .observe import with_names
+from .simulation import Simulation, copy_records
+
+#: The plan of a release tries so many machines that their number times that of the units stays below this.
+_PLAN_WORK = 5000
+_NAMED_MACHINES = 5
+
+#: An application and one of its services, or "" and a unit.
+Service = tuple[str, str]
+
+
+def _find_service(unit: Unit) -> Service:
+    service = unit.application and unit.mark("Service")
+    return unit.application, short_name(unit.application, service) if service else unit.name
+
+
+def _is_meant_to_run(unit: Unit, target: Target) -> bool:
+    """A migration is over soon, and a job is there for as long as its timer is."""
+    has_ended = target.exited or target.failed_with
+    return unit.desired == LAUNCHED and not (runs_once(unit.options) or has_ended)
+
+
+class Forecast:
+    """Tries losses of machines on one state of the records, which it does not change."""
+
+    def __init__(self, records: ClusterRecords) -> None:
+        self._records = records = copy_records(records)
+        placed = {name for machine, name in records.assigns if machine in records.presence}
+        self._running = {
+            name: _find_service(unit)
+            for name, unit in records.units.items()
+            if name in placed and _is_meant_to_run(unit, records.targets.get(name, Target()))
+        }
+        self._replicas = Counter(own for name, own in self._running.items() if records.units[name].claims.container)
+        self._data: dict[str, dict[Service, list[VolumeStatus]]] = {}
+        for status in Statuses(records).list_all() if records.volumes or records.found else ():
+            for service in {_find_service(records.units[name]) for name in status.units}:
+                self._data.setdefault(status.volume.machine, {}).setdefault(service, []).append(status)
+
+    def predict_death(self, machine: str) -> MachineLoss:
+        """Return what it would cost if a present machine died now."""
+        records, simulation = self._records, Simulation(self._records)
+        if no_quorum := judge_quorum(records, machine):
+            held = (name for holder, name in records.assigns if holder == machine and name in self._running)
+            is_alone = len(records.presence) == 1
+            down = {name: (Effect.WAITS, "") for name in held if is_alone or not records.units[name].is_global}
+        else:
+            simulation.kill(machine)
+            down = self._list_down(simulation, [machine])
+        costs = self._list_costs(down, self._data.get(machine, {}), simulation.failed_over)
+        return MachineLoss(records.host_name(machine), tuple(costs), no_quorum)
+
+    def predict_drain(self, machines: Sequence[str], moves_volumes: bool) -> MachineLoss:
+        """Return what a drain of present machines would cost. It loses only data that services may leave."""
+        records, simulation = self._records, Simulation(self._records)
+        simulation.drain(machines, moves_volumes)
+        down = self._list_down(simulation, machines)
+        data = (item for machine in machines for item in self._data.get(machine, {}).items())
+        left = {service: own for service, own in data if all(status.may_be_left for status in own)}
+        return MachineLoss(", ".join(map(records.host_name, machines)), tuple(self._list_costs(down, left, ())))
+
+    def _list_down(self, simulation: Simulation, machines: Collection[str]) -> dict[str, tuple[Effect, str]]:
+        """Return the units that run now and then would not, each with what it does instead, and why."""
+        down = {}
+        for name in simulation.affected & self._running.keys():
+            if not simulation.has_place(name):
+                target = simulation.records.targets.get(name, Target())
+                pinned = self._records.units[name].needs.machine_id
+                is_tied = target.machine in machines or (pinned and any(key.startswith(pinned) for key in machines))
+                reason = with_names(self._records, target.reason)
+                # why a drain leaves a volume behind is at the end of the reason
+                down[name] = (Effect.WAITS, reason.partition("; ")[2]) if is_tied else (Effect.NO_ROOM, reason)
+        return down
+
+    def _list_costs(
+        self, down: dict[str, tuple[Effect, str]], data: dict[Service, list[VolumeStatus]], failed_over: Collection[str]
+    ) -> Iterator[Cost]:
+        stopped: dict[Service, list[str]] = {}
+        for name in sorted(down):
+            stopped.setdefault(self._running[name], []).append(name)
+        for key in sorted(stopped.keys() | data.keys()):
+            (application, service), statuses = key, data.get(key, [])
+            if is_on_trial(self._records, application):
+                continue
+            title = f"{service} of {application}" if application else f"unit {service}"
+            risk = "; ".join(dict.fromkeys(status.at_risk for status in statuses))
+            if names := stopped.get(key):
+                effect, reason = down[names[0]]
+                count = sum(bool(self._records.units[name].claims.container) for name in names)
+                title += f" ({count} of {self._replicas[key]} replicas)" if 0 < count < self._replicas[key] else ""
+                text = "would wait for the machine" if effect is Effect.WAITS else "would find no room"
+                text += f", and without its disk lose {risk}" if risk else ""
+                yield Cost(application, service, effect, f"{title} {text}", reason)
+            elif application in failed_over and all(status.standby for status in statuses):
+                is_proved = all(status.standby and status.standby.verdict.is_proved for status in statuses)
+                effect = Effect.FAILS_OVER if is_proved else Effect.LOSES
+                yield Cost(application, service, effect, f"{title} would fail over, and lose {risk}")
+            else:
+                left = ", ".join(status.volume.name for status in statuses)
+                yield Cost(application, service, Effect.LOSES, f"{title} would be without this machine's {left}")
+
+
+def predict_deaths(records: ClusterRecords) -> list[MachineLoss]:
+    """Return what the death of each present machine would cost, by name."""
+    forecast = Forecast(records)
+    return [forecast.predict_death(machine) for machine in sorted(records.presence, key=records.host_name)]
+
+
+def confine(loss: MachineLoss, sees: Callable[[str], bool]) -> MachineLoss:
+    """Return what a client may know that sees only some applications."""
+    own = (cost for cost in loss.costs if cost.application and sees(cost.application))
+    return replace(loss, costs=tuple(replace(cost, reason="") for cost in own))
+
+
+def summarise(losses: Sequence[MachineLoss], is_confined: bool = False) -> WhatIf:
+    """Return the losses with the line that says whether any one machine may die."""
+    scope = ", as far as your applications go" if is_confined else ""
+    if names := [loss.machine for loss in losses if not loss.is_bearable]:
+        more = f" and {len(names) - _NAMED_MACHINES} more" if len(names) > _NAMED_MACHINES else ""
+        summary = f"Not every machine may die{scope}: not {', '.join(names[:_NAMED_MACHINES])}{more}."
+    else:
+        cost = "at the cost of a failover" if any(loss.costs for loss in losses) else "at no cost"
+        summary = f"Any one machine may die{scope}, {cost}."
+    return WhatIf(summary, not names, tuple(losses))
+
+
+def _without_images(needs: Requirements) -> Requirements:
+    return replace(needs, metadata=tuple(item for item in needs.metadata if not item[0].startswith(BUILT)))
+
+
+def changes_placement(records: ClusterRecords, units: Iterable[ReleaseUnit]) -> bool:
+    """Return whether a release asks anything new of machines. Most only change an image or a setting."""
+    for unit in (unit for unit in units if unit.state != "absent"):
+        stored = records.units.get(unit.name)
+        if stored is None or _without_images(stored.needs) != _without_images(requirements(unit.name, unit.options)):
+            return True
+    return False
+
+
+def find_new_costs(
+    records: ClusterRecords, units: Sequence[ReleaseUnit], volumes: Iterable[Volume]
+) -> list[MachineLoss]:
+    """Return what deaths of machines would cost after a release, and do not now.
+
+    That a new service depends on its data is no change for the worse. In a large cluster only some machines are
+    tried, first those with most units of the release.
+    """
+    if len(records.presence) < 2:
+        return []
+    simulation, names = Simulation(records), {unit.name for unit in units}
+    simulation.release(units, volumes)
+    held = Counter(machine for machine, name in simulation.records.assigns if name in names)
+    machines = sorted(records.presence, key=lambda machine: (-held[machine], records.host_name(machine)))
+    known = {_find_service(unit) for unit in records.units.values()}
+    before, after, losses = Forecast(records), Forecast(simulation.records), []
+    for machine in machines[: max(1, _PLAN_WORK // (len(simulation.records.units) + 1))]:
+        loss = after.predict_death(machine)
+        harms = (cost for cost in loss.costs if cost.effect is not Effect.FAILS_OVER)
+        costs = [cost for cost in harms if cost.effect is Effect.NO_ROOM or (cost.application, cost.service) in known]
+        if loss.no_quorum or not costs:
+            continue
+        old = before.predict_death(machine).costs
+        borne = {(cost.application, cost.service) for cost in old if cost.effect is not Effect.FAILS_OVER}
+        if new := tuple(cost for cost in costs if (cost.application, cost.service) not in borne):
+            losses.append(replace(loss, costs=new))
+    return losses
+
+
+def list_warnings(losses: Iterable[MachineLoss]) -> list[str]:
+    """Return a sentence of a plan for each new cost."""
+    machines: dict[str, list[str]] = {}
+    for loss in losses:
+        for cost in loss.costs:
+            machines.setdefault(cost.text, []).append(loss.machine)
+    return [f"after this release, if {' or '.join(sorted(names))} dies, {text}" for text, names in machines.items()]

@@ -1,0 +1,67 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the loss or the drain of a machine would cost: a part of the answer to ``GET /overview``."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+
+class Effect(StrEnum):
+    """What becomes of a service."""
+
+    FAILS_OVER = "fails over"
+    """It starts from a standby copy whose verdict is "proved"."""
+    LOSES = "loses data"
+    """It runs on without data that it had, or from a copy that is not proved."""
+    WAITS = "waits"
+    NO_ROOM = "no room"
+
+
+@dataclass(frozen=True)
+class Cost:
+    """What would become of a service, or of a unit of no application.
+
+    :ivar text: one sentence, which names nothing of other applications
+    :ivar reason: the scheduler's words, which may
+    """
+
+    application: str
+    service: str
+    effect: Effect
+    text: str
+    reason: str = ""
+
+    def describe(self) -> str:
+        return f"{self.text} ({self.reason})" if self.reason else self.text
+
+
+@dataclass(frozen=True)
+class MachineLoss:
+    """What it would cost to be without a machine. Replicas that start elsewhere with all their data cost nothing.
+
+    :ivar machine: its name
+    :ivar no_quorum: why etcd would have no quorum, with the fix; "" if it would hold
+    """
+
+    machine: str
+    costs: tuple[Cost, ...] = ()
+    no_quorum: str = ""
+
+    @property
+    def is_bearable(self) -> bool:
+        return not self.no_quorum and all(cost.effect is Effect.FAILS_OVER for cost in self.costs)
+
+    def list_sentences(self) -> list[str]:
+        return [*filter(None, [self.no_quorum]), *(cost.describe() for cost in self.costs)]
+
+
+@dataclass(frozen=True)
+class WhatIf:
+    """The loss of each machine by itself. ``summary`` is one line that says whether any one of them ``may_die``."""
+
+    summary: str
+    may_die: bool = False
+    machines: tuple[MachineLoss, ...] = ()
