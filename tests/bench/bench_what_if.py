@@ -9,6 +9,7 @@
 import sys
 import time
 from collections import Counter
+from dataclasses import replace
 
 from flotilla.common.unit.file import parse_unit
 from flotilla.fleetd.leader.records import ClusterRecords
@@ -43,6 +44,8 @@ def make_cluster() -> ClusterRecords:
     simulation = Simulation(records)
     simulation.release([unit for number in range(APPLICATIONS) for unit in list_units(number)], ())
     records = simulation.records
+    records.units.update({name: replace(unit, revision=1) for name, unit in records.units.items()})
+    records.assigns.update({key: replace(copy, revision=1) for key, copy in records.assigns.items()})
     for (machine, name), copy in records.assigns.items():
         records.states[machine, name] = UnitState(name, machine, copy.hash, "loaded", "active", "running", LAUNCHED)
     for volume in records.volumes.values():

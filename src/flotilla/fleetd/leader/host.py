@@ -21,6 +21,7 @@ from ...messages.volumes import size_text
 from ...store.model import Machine
 
 
+@lru_cache(2**14)  # each plan asks for all units
 def group_of(name: str) -> str:
     """What is limited, spread and updated together: the instances of a template, or a unit alone."""
     return template_of(name) if instance_of(name) else name
@@ -59,6 +60,11 @@ class Host:
     kept: set[str] = field(default_factory=set)
     """Replicas that stay even during a drain, as their data have not moved, and the units that run beside them."""
 
+    def copy(self) -> Host:
+        """Return a host with the same units, on which more can be tried. It keeps none during a drain."""
+        counts = self.choosy, self.memory, self.cpus, self.groups.copy(), self.affinities.copy()
+        return Host(self.machine, self.holds.copy(), *counts)
+
     def add(self, name: str, needs: Requirements) -> None:
         self.holds[name] = needs
         self._count(name, needs, 1)
@@ -72,7 +78,8 @@ class Host:
         self.choosy += sign * bool(needs.conflicts or needs.replaces)
         self.memory += sign * needs.memory
         self.cpus += sign * needs.cpus
-        self.groups[group_of(name)] += sign
+        group = group_of(name)
+        self.groups[group] = self.groups.get(group, 0) + sign
         if needs.affinity:
             self.affinities[needs.affinity] += sign
 

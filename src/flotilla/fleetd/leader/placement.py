@@ -24,6 +24,8 @@ from .quadlets import resolve
 from .scheduler_input import SchedulerInput
 from .volumes import Homes
 
+_NO_TARGET = Target()  # making one for each unit would slow every plan down
+
 
 class Placement:
     """Which unit belongs on which machine. It holds the state of one plan, and is thrown away after it."""
@@ -127,7 +129,7 @@ class Placement:
 
     def _keeps_target(self, unit: Unit) -> bool:
         """Units that are finished, that stick, or that wait for a lost machine to be surely dead."""
-        target = self.given.targets.get(unit.name, Target())
+        target = self.given.targets.get(unit.name, _NO_TARGET)
         if self._is_done(unit, target):
             self.done[unit.name] = unit.revision
         # it moves like any other unit if a timer, or the other Quadlets of its group, need its service
@@ -194,10 +196,14 @@ class Placement:
         return "is being drained" if self.hosts[machine_id].machine.draining else ""
 
     def _is_done(self, unit: Unit, target: Target) -> bool:
-        holders = self.running.get(unit.name, set())
-        # a migration may finish on a machine that it was told to leave
-        machines = holders if unit.is_job else holders & {target.machine}
-        return unit.revision in {target.done, *(self.given.states[one, unit.name].done for one in machines)} - {0}
+        if not unit.revision:
+            return False
+        for machine_id in self.running.get(unit.name, ()):
+            # a migration may finish on a machine that it was told to leave
+            counts = unit.is_job or machine_id == target.machine
+            if counts and self.given.states[machine_id, unit.name].done == unit.revision:
+                return True
+        return target.done == unit.revision
 
     def _fix(self, unit: Unit, machine_id: str) -> None:
         self.fixed[unit.name] = machine_id
