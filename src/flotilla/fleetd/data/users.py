@@ -155,7 +155,7 @@ class Users:
             return f"has its own {own[0]}"
         if self._placement.data.has_leftover([one.name for one in volumes], machine):
             return "has yet to remove its copy from an earlier move"
-        trial = host.copy()
+        trial = host.copy(host.machine)
         for name in names:
             needs = self.units[name].needs
             if apart := [peer for peer in needs.peers if peer not in names and peer not in host.holds]:

@@ -55,15 +55,15 @@ class Host:
     """How many of them have a say in who runs beside them; 0 spares asking them all."""
     memory: int = 0
     cpus: float = 0.0
-    groups: Counter[str] = field(default_factory=Counter)
-    affinities: Counter[str] = field(default_factory=Counter)
+    groups: dict[str, int] = field(default_factory=dict)
+    affinities: dict[str, int] = field(default_factory=dict)
     kept: set[str] = field(default_factory=set)
     """Replicas that stay even during a drain, as their data have not moved, and the units that run beside them."""
 
-    def copy(self) -> Host:
+    def copy(self, machine: Machine) -> Host:
         """Return a host with the same units, on which more can be tried. It keeps none during a drain."""
         counts = self.choosy, self.memory, self.cpus, self.groups.copy(), self.affinities.copy()
-        return Host(self.machine, self.holds.copy(), *counts)
+        return Host(machine, self.holds.copy(), *counts)
 
     def add(self, name: str, needs: Requirements) -> None:
         self.holds[name] = needs
@@ -81,7 +81,7 @@ class Host:
         group = group_of(name)
         self.groups[group] = self.groups.get(group, 0) + sign
         if needs.affinity:
-            self.affinities[needs.affinity] += sign
+            self.affinities[needs.affinity] = self.affinities.get(needs.affinity, 0) + sign
 
     def faults(self, needs: Requirements) -> list[str]:
         """Return the kinds of the machine's faults that a unit would suffer from."""
@@ -102,7 +102,7 @@ class Host:
             left_cpus = self.machine.cpus - self.cpus
             if needs.cpus > left_cpus + 1e-9:
                 return f"has {max(0.0, left_cpus):g} processors unreserved, not {needs.cpus:g}"
-        if needs.max_per_machine and self.groups[group_of(name)] >= needs.max_per_machine:
+        if needs.max_per_machine and self.groups.get(group_of(name), 0) >= needs.max_per_machine:
             return f"runs {self.groups[group_of(name)]} of {group_of(name)} already"
         return ""
 

@@ -38,7 +38,10 @@ class Placement:
         """Of the units that have data."""
         self.incomplete = {**{name: one.error for name, one in self.homes.items() if one.error}, **quadlets.incomplete}
         self.grouped, self.followers, self.yielding = quadlets.grouped, quadlets.followers, quadlets.yielding
-        self.hosts = {key: Host(machine) for key, machine in without_common_faults(given.machines).items()}
+        self.hosts = {
+            key: given.bystanders[key].copy(machine) if key in given.bystanders else Host(machine)
+            for key, machine in without_common_faults(given.machines).items()
+        }
         self.healing = Healing(self.given)
         self.failed: dict[str, Failed] = {}
         """Of the units that leave their machine in this plan because they keep failing."""
@@ -473,12 +476,12 @@ class Placement:
             return self._apart(group_of(name), order)
         group, values = group_of(name), Counter[str]()
         for host in self.hosts.values():
-            values[host.machine.metadata.get(needs.spread_by, "")] += host.groups[group]
+            values[host.machine.metadata.get(needs.spread_by, "")] += host.groups.get(group, 0)
 
         def rank(entry: tuple[int, str]) -> tuple[bool, int, int, tuple[int, str]]:
             host = self.hosts[entry[1]]
             spread = values[host.machine.metadata.get(needs.spread_by, "")] if needs.spread_by else 0
-            return entry[1] != asked, spread, -host.affinities[needs.affinity], entry
+            return entry[1] != asked, spread, -host.affinities.get(needs.affinity, 0), entry
 
         return sorted(order, key=rank)
 
@@ -486,7 +489,7 @@ class Placement:
         """Most units find their place before the second half is looked at."""
         shared = []
         for entry in order:
-            count = self.hosts[entry[1]].groups[group]
+            count = self.hosts[entry[1]].groups.get(group)
             if count:
                 shared.append((count, entry))
             else:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from ...messages.volumes import Volume
 from ...store.model import Assignment, Machine, Target, Unit, UnitState
+from .host import Host
 
 
 @dataclass(frozen=True)
@@ -23,6 +24,7 @@ class SchedulerInput:
     ``places`` are names and addresses of machines, also of some that are gone.
     ``volumes`` are by (machine, name). ``releasing`` are the applications whose release is under way.
     ``paused`` are the units that a backup or restore has stopped, and is to start again.
+    ``bystanders`` has, by machine, further units that only take their place. A simulation spares work with them.
     """
 
     units: Mapping[str, Unit]
@@ -38,6 +40,7 @@ class SchedulerInput:
     volumes: Mapping[tuple[str, str], Volume] = field(default_factory=dict)
     releasing: frozenset[str] = frozenset()
     paused: frozenset[str] = frozenset()
+    bystanders: Mapping[str, Host] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

@@ -12,32 +12,67 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from ...common.unit.name import is_quadlet
 from ...messages.releases import ReleaseUnit
 from ...messages.volumes import MoveKind, MovePlan, Volume
 from ...store.model import JOB_STATES, Unit
 from ..data.standby import may_fail_over
 from ..data.users import RefusedError, Users
 from ..data.volume_store import aborted, moved, moving
-from ..leader.host import images_of
+from ..leader.host import Host, images_of
 from ..leader.loop import must_stop
+from ..leader.placement import Placement
 from ..leader.records import KEEPING_DRAIN, MOVING_DRAIN, ClusterRecords
 from ..leader.scheduler import Planner
-from ..leader.scheduler_input import Change
+from ..leader.scheduler_input import Change, SchedulerInput
 
 #: The most plans in a row. Units that replace each other in turn may never come to rest.
 _ROUNDS = 20
 
 
-def copy_records(records: ClusterRecords) -> ClusterRecords:
-    """Return records that can be changed without any effect on these."""
-    copy = ClusterRecords(records.keys)
-    for name, values in vars(records).items():
-        if isinstance(values, dict | set) and not name.startswith("_"):
-            getattr(copy, name).update(values)
-    # merged once, and not for each plan
-    copy.presence.update(records.machines())
-    copy.metadata.clear()
-    return copy
+class RecordsCopy(ClusterRecords):
+    """Records that can be changed without any effect on those that they were copied from.
+
+    :ivar bystanders: as in the scheduler's input. Their units have no records here
+    """
+
+    def __init__(self, records: ClusterRecords) -> None:
+        super().__init__(records.keys)
+        self.bystanders: dict[str, Host] = {}
+        for name, values in vars(records).items():
+            if isinstance(values, dict | set) and not name.startswith("_"):
+                getattr(self, name).update(values)
+        # merged once, and not for each plan
+        self.presence.update(records.machines())
+        self.metadata.clear()
+
+    def to_scheduler_input(
+        self, waiting: Mapping[str, str] | None = None, takeover_limit: int = 0, frozen: Iterable[str] = ()
+    ) -> SchedulerInput:
+        return replace(super().to_scheduler_input(waiting, takeover_limit, frozen), bystanders=self.bystanders)
+
+    def set_bystanders_aside(self) -> None:
+        """Keep only the place of each unit that the death of another machine cannot move. Most units are such."""
+        placement = Placement(self.to_scheduler_input())
+        units = placement.given.units
+        if placement.healing.is_needed or any(one.needs.replaces or is_quadlet(name) for name, one in units.items()):
+            return
+        placement.place_all()
+        peers = {peer for unit in units.values() for peer in unit.needs.peers}
+        for name, machine in placement.placed.items():
+            unit = units[name]
+            is_bound = name in peers or unit.needs.peers or unit.needs.data or unit.data_if_written
+            is_at_rest = placement.held.get(name) == {machine} and name in self.targets and name not in self.moves
+            if is_at_rest and not is_bound and name.endswith(".service") and name not in placement.leaving:
+                self.bystanders.setdefault(machine, Host(self.presence[machine])).add(name, unit.needs)
+                del self.units[name], self.targets[name], self.assigns[machine, name]
+                self.states.pop((machine, name), None)
+
+    def bring_back(self, machine: str, whole: ClusterRecords) -> None:
+        """Take the records of a machine's bystanders from those that have all."""
+        for name in self.bystanders.pop(machine).holds if machine in self.bystanders else ():
+            self.units[name], self.targets[name] = whole.units[name], whole.targets[name]
+            self.assigns[machine, name] = whole.assigns[machine, name]
 
 
 class Simulation:
@@ -49,7 +84,7 @@ class Simulation:
     """
 
     def __init__(self, records: ClusterRecords) -> None:
-        self.records = copy_records(records)
+        self.records = RecordsCopy(records)
         self.affected: set[str] = set()
         self.failed_over: set[str] = set()
         self._global_places: Mapping[str, Sequence[str]] = {}

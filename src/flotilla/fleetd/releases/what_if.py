@@ -21,7 +21,7 @@ from ..data.status import Statuses
 from ..leader.notices import is_on_trial
 from ..leader.records import ClusterRecords
 from .observe import with_names
-from .simulation import Simulation, copy_records
+from .simulation import RecordsCopy, Simulation
 
 #: The plan of a release tries so many machines that their number times that of the units stays below this.
 _PLAN_WORK = 5000
@@ -46,7 +46,9 @@ class Forecast:
     """Tries losses of machines on one state of the records, which it does not change."""
 
     def __init__(self, records: ClusterRecords) -> None:
-        self._records = records = copy_records(records)
+        self._records = records = RecordsCopy(records)
+        self._reduced = RecordsCopy(records)
+        self._reduced.set_bystanders_aside()
         placed = {name for machine, name in records.assigns if machine in records.presence}
         self._running = {
             name: _find_service(unit)
@@ -61,7 +63,8 @@ class Forecast:
 
     def predict_death(self, machine: str) -> MachineLoss:
         """Return what it would cost if a present machine died now."""
-        records, simulation = self._records, Simulation(self._records)
+        records, simulation = self._records, Simulation(self._reduced)
+        simulation.records.bring_back(machine, records)
         if no_quorum := judge_quorum(records, machine):
             held = (name for holder, name in records.assigns if holder == machine and name in self._running)
             is_alone = len(records.presence) == 1
