@@ -228,6 +228,10 @@ bench-files: venv ## what a project folder of 39 MB costs fleetd, etcd and anoth
 bench-volumes: venv base ## PostgreSQL with 1 GB under writes: what a standby costs, moves, clones and failovers
 	$(BIN)/pytest -s tests/bench/bench_volumes.py
 
+.PHONY: bench-what-if
+bench-what-if: venv ## processor time of "if a machine dies" for 100 machines and 1,000 replicas
+	@PYTHONPATH=src $(BIN)/python tests/bench/bench_what_if.py
+
 .PHONY: bench-backups
 bench-backups: venv base ## the slowest request to PostgreSQL with uploads while it is backed up
 	$(BIN)/pytest -s tests/bench/bench_backups.py

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Processor time of "if a machine dies" for 100 machines with 1,000 replicas. It needs no hosts.
 
-``PYTHONPATH=src python tests/bench/bench_what_if.py`` exits with 1 if that takes two seconds or more.
+``make bench-what-if`` exits with 1 if that takes two seconds or more.
 """
 
 import sys

@@ -6,6 +6,7 @@
 import json
 
 from access_keys import Keys
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.status import list_costs
 from shop import Shop
 from test_standby import runs_on, second, write  # noqa: F401
 
@@ -25,7 +26,8 @@ def test_replicas_that_start_elsewhere_cost_nothing_and_data_make_a_service_wait
     assert "Not every machine may die: not core-a.\n" in said
     assert "If core-a dies: db of shop would wait for the machine, and without its disk lose everything\n" in said
     assert "If core-b or core-c dies: nothing is lost\n" in said
-    assert json.loads(shop.ok("status", "--format=json"))["what_if"]["may_die"] is False
+    assert json.loads(text := shop.ok("status", "--format=json"))["what_if"]["may_die"] is False
+    assert list_costs({"stdout": text})[::2] == ["Not every machine may die: not core-a.", "core-b: nothing is lost"]
 
     assert "all that runs would go on running" in shop.ok("drain", "--dry-run", "core-a")
     assert "db of shop would wait" in shop.refused("drain", "--dry-run", "--keep-volumes", "core-a")

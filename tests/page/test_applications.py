@@ -98,6 +98,7 @@ async def test_an_application_is_shown_and_rolled_back(shop: Shop, monkeypatch: 
     async with open_page(shop.cluster.socket, "--write", height=645) as page:
         await page.until(f"{ROWS}.join() === 'shop,wiki'")
         assert "shop.example" in await page.js("document.querySelector('#list').innerText")
+        await page.until("document.querySelector('#what-if').textContent.includes('If core-a dies: ')")
         await page.js(click("shop"))
         await page.until("document.querySelectorAll('.graph path:not([d=\"\"])').length === 9")
         shown = await page.js("document.querySelector('#application').innerText")

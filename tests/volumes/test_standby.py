@@ -4,6 +4,7 @@
 
 """Standby copies on three hosts, of which the third has podman: failovers, partitions, drains and wiped volumes."""
 
+import json
 import time
 from collections.abc import Iterator
 from typing import Any
@@ -51,6 +52,22 @@ def rows(lab: Lab) -> list[str]:
         return []
 
 
+def foretell(shop: Shop, host: str) -> dict[str, str]:
+    """Return what status says would become of each service if a host died now."""
+    said = shop.flotilla("status", "--format=json", fails=None)
+    status = json.JSONDecoder().raw_decode(said, said.index("{"))[0]
+    (loss,) = (one for one in status["what_if"]["machines"] if one["machine"] == host)
+    assert not loss["no_quorum"]
+    return {cost["service"]: cost["effect"] for cost in loss["costs"] if cost["application"] == "shop"}
+
+
+def await_as_foretold(lab: Lab, foretold: dict[str, str], standby: str) -> None:
+    """Wait until just the services that were to fail over run on the standby. They are all that shop has."""
+    assert foretold.keys() == {"db", "files"}
+    assert {*foretold.values()} <= {"fails over", "loses data"}  # the second while a new copy is not yet checked
+    wait("what was foretold", 60, lambda: all(lab.active(f"shop-{name}@1.service") == [standby] for name in foretold))
+
+
 @pytest.mark.core
 def test_an_application_survives_its_machine(shop: Shop, lab: Lab) -> None:
     deploy(shop, "10s", lab.hosts[:2], files=FILES)
@@ -60,6 +77,7 @@ def test_an_application_survives_its_machine(shop: Shop, lab: Lab) -> None:
     shop.sh("files", "echo kept >/a/file")
     assert say(lab, "10") == "10"
     standby = await_copy(shop)
+    foretold = foretell(shop, first)
     assert say(lab, "11") == "11"
     lab.kill(first)
     killed = time.monotonic()
@@ -69,6 +87,7 @@ def test_an_application_survives_its_machine(shop: Shop, lab: Lab) -> None:
     assert shop.in_volume(standby, DESCRIBED) == before
     lab.revive()
     aside = shop.await_aside(3)
+    await_as_foretold(lab, foretold, standby)
     assert "with its standby copy of" in shop.flotilla("volume", "ls")
     assert (lab.active("shop-db@1.service"), shop.sh("files", "cat /site/a/file")) == ([standby], "kept")
     assert shop.in_volume(first, DESCRIBED, aside[0]) == before
@@ -93,12 +112,14 @@ def test_data_enter_the_pool_move_by_snapshots_and_leave_a_standby_behind(shop: 
 
     assert say(lab, "7") == "7"
     shop.flotilla("volume", "move", "data", docker)
+    foretold = foretell(shop, docker)
     lab.kill(docker)  # at once, so that the standby has only what the move has left there
     wait("the ledger on the standby", 120, lambda: "7" in rows(lab), pause=0.2)
     assert (shop.host(), shop.in_volume(podman, DESCRIBED)) == (podman, before)
     assert shop.in_volume(podman, "cat moves", "shop_site").count("100% /") == 2
     lab.revive()
     assert shop.in_volume(docker, DESCRIBED, shop.await_aside(3)[0]) == before
+    await_as_foretold(lab, foretold, podman)
 
 
 def test_data_come_back_from_before_a_migration_and_from_before_they_were_deleted(shop: Shop) -> None:

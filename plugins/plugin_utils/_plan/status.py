@@ -37,6 +37,7 @@ class StatusPlan:
     :ivar units: with the machines on which they are
     :ivar links: a line for each machine, with its links to the others
     :ivar snapshot: a sentence about the newest snapshot of etcd on the controller
+    :ivar what_if: whether any one machine may die, and then what the death of each would cost; a line each
     """
 
     problems: list[str]
@@ -47,6 +48,7 @@ class StatusPlan:
     time: str
     links: list[str] = dataclasses.field(default_factory=list)
     snapshot: str = ""
+    what_if: list[str] = dataclasses.field(default_factory=list)
 
 
 def _failed(result: Record, what: str) -> list[str]:
@@ -144,6 +146,19 @@ def findings_of(result: Record) -> tuple[list[str], list[str]]:
         why = result.get("stderr") or result.get("msg") or "it may be older than this collection: run site.yml"
         return [f"fleetd gives no status: {why}"], []
     return [one["text"] for one in found if one["is_wrong"]], [one["text"] for one in found if not one["is_wrong"]]
+
+
+def list_costs(result: Record) -> list[str]:
+    """Return the lines about deaths of machines, from the result of ``flotilla status --format=json``."""
+    try:
+        forecast = json.loads(result.get("stdout") or "")["what_if"]
+    except (ValueError, KeyError):  # findings_of() tells of that
+        return []
+    lines = [forecast["summary"]] if forecast else []
+    for loss in forecast["machines"] if forecast else ():
+        texts = filter(None, [loss["no_quorum"], *(cost["text"] for cost in loss["costs"])])
+        lines.append(f"{loss['machine']}: {'; '.join(texts) or 'nothing is lost'}")
+    return lines
 
 
 def looked_at(variables: Record) -> Record:
@@ -307,6 +322,7 @@ def plan_status(
         hosts=hosts,
         units=[unit_of(unit, names) for unit in units.get("units") or []],
         links=links,
+        what_if=list_costs(status),
         snapshot=describe_snapshot(first, controller, here, moment),
         time=f"{datetime.datetime.fromtimestamp(moment, datetime.UTC):%Y-%m-%d %H:%M} UTC",
     )

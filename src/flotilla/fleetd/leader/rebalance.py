@@ -59,7 +59,7 @@ def _best_move(planner: Placement, moved: Collection[str]) -> tuple[Move, list[s
         here = [name for name in source.holds if name in planner.placed and name not in moved]
         for name in sorted(here, key=lambda name: (-source.groups[group_of(name)], name)):
             needs = source.holds[name]
-            is_tied = needs.peers or source.affinities[needs.affinity] > 1
+            is_tied = needs.peers or source.affinities.get(needs.affinity, 0) > 1
             units = [] if is_tied else _with_followers(planner, source, name)
             for target in order if units else ():
                 if len(source.holds) - len(target.holds) <= len(units):

@@ -177,13 +177,14 @@ def find_new_costs(
     held = Counter(machine for machine, name in simulation.records.assigns if name in names)
     machines = sorted(records.presence, key=lambda machine: (-held[machine], records.host_name(machine)))
     known = {_find_service(unit) for unit in records.units.values()}
-    before, after, losses = Forecast(records), Forecast(simulation.records), []
+    before, after, losses = None, Forecast(simulation.records), []
     for machine in machines[: max(1, _PLAN_WORK // (len(simulation.records.units) + 1))]:
         loss = after.predict_death(machine)
         harms = (cost for cost in loss.costs if cost.effect is not Effect.FAILS_OVER)
         costs = [cost for cost in harms if cost.effect is Effect.NO_ROOM or (cost.application, cost.service) in known]
         if loss.no_quorum or not costs:
             continue
+        before = before or Forecast(records)
         old = before.predict_death(machine).costs
         borne = {(cost.application, cost.service) for cost in old if cost.effect is not Effect.FAILS_OVER}
         if new := tuple(cost for cost in costs if (cost.application, cost.service) not in borne):

@@ -220,6 +220,7 @@ function drawApplications() {
   for (const name of ["applications", "machines"]) $(`to-${name}`).ariaPressed = String(isMachines === (name === "machines"));
   document.body.classList.toggle("of-machines", isMachines);
   $("list").hidden = Boolean(one);
+  $("what-if").hidden = Boolean(one) || !$("what-if").firstChild;
   $("application").hidden = !one;
   if (one) drawApplication(one); else if (view.applications) drawList();
 }
@@ -271,7 +272,7 @@ async function readWhatIf() {
     });
     fill($("what-if"), h("summary", { textContent: summary, className: mayDie ? "" : "wrong" }), ...lines);
   } catch { fill($("what-if")); } // an old answer would promise too much
-  $("what-if").hidden = !$("what-if").firstChild;
+  drawApplications();
   view.nextWhatIf = Date.now() + Math.max(5000, 30 * (Date.now() - begun));
 }
 
