@@ -404,7 +404,7 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
     resolved = replace(resolved, services=[staying.get(one.name, one) for one in of_paths.services])
     specs = _build_spec_files(resolved.services, deployment.name)
     templates = [name for name in known.versions if files.user_of_template(name)]
-    names = (*(file.name for file in (*files.files_of(deployment), *specs)), *templates)
+    names = (*(file.name for file in (*files.files_of(deployment), *specs)), *templates, *files.list_pieces(deployment))
     images = {one.image for one in services if one.name not in staying}.intersection(pins)
     base = Release(
         units=tuple(units.units_of(resolved)),

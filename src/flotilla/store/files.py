@@ -310,14 +310,15 @@ class FileStore:
         """Return those of some names that no unit or release has, and the revision at which the releases were read."""
         if not names:
             return [], 0
-        used: set[str] = set()
+        used, revision = set[str](), 0
         for kind in ("unit", "assign", "release"):
             listing = await self.etcd.prefix(self.keys.all(kind))
+            revision = listing.revision
             for kv in listing.kvs:
                 used |= references(kv.value.decode("utf-8", "replace"))
                 used.update(_list_versions(kv.value) if kind == "release" else ())
         unused = [name for name in names if name not in used and (alone or f"{name.partition('/')[0]}/" not in used)]
-        return unused, listing.revision
+        return unused, revision
 
     async def read(self, wanted: Iterable[str]) -> Sequence[File]:
         """The files of these references. :class:`FileError` when one is not there; a group may be empty."""

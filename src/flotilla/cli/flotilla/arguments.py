@@ -443,7 +443,7 @@ _VERBS = (
     _Verb("scale web=5", "releases", "change numbers of replicas, until the next up", _add_scale),
     _Verb("ps web", "show", "list the replicas, with their machines and states", _add_services, _add_format),
     _Verb("ls", "show", "list the applications of the cluster", _add_format),
-    _Verb("history -p shop", "show", "list the application's last ten releases", _add_format),
+    _Verb("history -p shop", "show", "list the application's kept releases, at most ten", _add_format),
     _Verb("network web db", "network", "show the links between machines, or why a name does not answer", _add_network),
     _Verb("volume ls", "volumes", "list, move, copy and remove volumes", _add_volume),
     _Verb("backup ls", "backups", "back up all data of the application now, or list its backups", _add_backup),

@@ -300,9 +300,6 @@ class Admission:
     async def _add_steps(self, plan: ReleasePlan, prepared: Prepared, known: Known) -> ReleasePlan:
         staged = [(await self._put(file, dry_run=True))[0] for file in steps.stage_certificates(prepared.files, known)]
         plan, request = steps.add_certificates(plan, staged), prepared.request
-        if request.deploy:  # as long as a release lists its pieces, they are kept
-            named = (known.versions[name] for name in list_pieces(request.deploy.deployment))
-            plan = replace(plan, release=replace(plan.release, files=(*plan.release.files, *named)))
         services = request.deploy.deployment.services if request.deploy else ()
         reading = {one.name for one in services if one.environment_files} - {one.name for one in known.staying}
         units = (unit for unit in known.state.own_units if unit.service in reading)
