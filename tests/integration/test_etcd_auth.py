@@ -246,7 +246,7 @@ async def test_a_machine_with_a_new_id_is_told_how_it_gets_its_user(
     clone = FakeMachine("d", [etcd.url], tmp_path, users={"machine": (name, secret(name))})
     await clone.start()
     await wait_async("the machine is refused", 20, lambda: "permission denied" in clone.presence.problem)
-    assert clone.presence.problem.endswith("; run site.yml, which makes the id's user of etcd")
+    assert clone.presence.problem.endswith("; run site.yml, which gives fleet its users of etcd and their rights")
     await clone.stop()
 
 

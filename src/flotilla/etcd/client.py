@@ -54,6 +54,8 @@ _NO_SPACE = (
     "; etcd takes no writes until it has space again. If fleetd has made none in ten minutes, free some (etcdctl del, "
     "compact, defrag) or raise --quota-backend-bytes, then etcdctl alarm disarm"
 )
+# a machine may have a new id, and a restored snapshot has the roles of its time
+_NO_RIGHT = "; run site.yml, which gives fleet its users of etcd and their rights"
 RETURN_SECONDS = 5.0  # between two questions whether the nearest endpoint answers again
 DOUBT_SECONDS = 1.0  # how long etcd may look like another one before it is taken for one
 RETRY_MOST = 1.0  # seconds between two tries to reach etcd, at most: a machine that was cut off is to be back soon
@@ -296,7 +298,7 @@ class Etcd:
         if "not supported for learner" in message:  # etcd 3.6 has another code (findings/etcd-learner-code.sh)
             code = e.UNAVAILABLE
         kind = e.Compacted if code == e.COMPACTED else e.EtcdError
-        hint = _NO_SPACE if code == e.EXHAUSTED and "space" in message else ""
+        hint = _NO_SPACE if code == e.EXHAUSTED and "space" in message else _NO_RIGHT if code == e.FORBIDDEN else ""
         return kind(f"{endpoint} says: {message}{hint}", code)
 
     def _check_header(self, endpoint: str, answer: Json, known: int, *, linearizable: bool) -> None:

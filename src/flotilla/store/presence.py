@@ -187,8 +187,7 @@ class Presence:
                     delay = 0.2
                     await self._hold(lease)
             except e.EtcdError as exc:
-                hint = "; run site.yml, which makes the id's user of etcd" if exc.code == e.FORBIDDEN else ""
-                self._report(f"cannot register machine {self.machine.id}: {exc}{hint}")
+                self._report(f"cannot register machine {self.machine.id}: {exc}")
                 delay = await e.backoff(delay)
             else:
                 if lease is None:
