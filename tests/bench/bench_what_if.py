@@ -3,6 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Processor time of "if a machine dies" for 100 machines with 1,000 replicas. It needs no hosts.
 
+As on an ordinary day, one machine has a fault and one replica keeps failing. There is a Quadlet, too.
+
 ``make bench-what-if`` exits with 1 if that takes two seconds or more.
 """
 
@@ -11,6 +13,7 @@ import time
 from collections import Counter
 from dataclasses import replace
 
+from flotilla.common.unit.faults import MEMORY
 from flotilla.common.unit.file import parse_unit
 from flotilla.fleetd.leader.records import ClusterRecords
 from flotilla.fleetd.releases import what_if
@@ -39,10 +42,11 @@ def list_units(number: int) -> list[ReleaseUnit]:
 def make_cluster() -> ClusterRecords:
     records, ids = ClusterRecords(Keys("/t/")), [f"{number:032x}" for number in range(MACHINES)]
     for number, machine in enumerate(ids):
-        records.presence[machine] = Machine(machine, name=f"node-{number}", memory=16 * 2**30)
+        records.presence[machine] = Machine(machine, name=f"node-{number}", memory=16 * 2**30, podman="5.4")
         records.creates[records.keys.presence(machine)] = 1
     simulation = Simulation(records)
-    simulation.release([unit for number in range(APPLICATIONS) for unit in list_units(number)], ())
+    quadlet = ReleaseUnit("cache.container", LAUNCHED, tuple(parse_unit("[Container]\nImage=cache\n")))
+    simulation.release([quadlet, *(unit for number in range(APPLICATIONS) for unit in list_units(number))], ())
     records = simulation.records
     records.units.update({name: replace(unit, revision=1) for name, unit in records.units.items()})
     records.assigns.update({key: replace(copy, revision=1) for key, copy in records.assigns.items()})
@@ -52,12 +56,15 @@ def make_cluster() -> ClusterRecords:
         other = ids[ids.index(volume.machine) - 1]
         copy = StoredSnapshot(volume.application, other, "1", 1.0, volume.machine, {volume.name: volume.generation})
         records.snapshots[copy.key] = copy
+    records.presence[ids[0]] = replace(records.presence[ids[0]], faults={MEMORY: "has no memory left"})
+    key = next(key for key in records.states if key[1] == "app1-web@1.service")
+    records.states[key] = replace(records.states[key], active="failed", keeps_failing=True, is_culprit=True)
     return records
 
 
 def main() -> int:
     records, begun = make_cluster(), time.process_time()
-    losses = what_if.predict_deaths(records)
+    losses = what_if.predict_deaths(records, {})
     seconds, begun = time.process_time() - begun, time.process_time()
     what_if.find_new_costs(records, list_units(APPLICATIONS), ())
     print(f"the plan of a new application: {time.process_time() - begun:.2f} s")

@@ -3,14 +3,25 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What the death of a machine would cost, as status, plans and drain --dry-run show it."""
 
+import asyncio
 import json
+import threading
+from dataclasses import replace
 
+import pytest
 from access_keys import Keys
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.status import list_costs
+from release_cluster import SECONDS
 from shop import Shop
+from support.wait import wait
+from test_flotilla import builds  # noqa: F401
 from test_standby import runs_on, second, write  # noqa: F401
 
-from flotilla.fleetd.releases import what_if
+from flotilla.common.unit.records import BUILT
+from flotilla.etcd import op_put
+from flotilla.fleetd.releases import forecasts, what_if
+from flotilla.fleetd.releases.simulation import Simulation
+from flotilla.store.model import encode_record
 
 # ruff: noqa: F811
 DB = "db: {image: db, volumes: ['data:/data']}"
@@ -46,7 +57,7 @@ def test_a_standby_costs_its_interval_and_a_plan_tells_of_its_removal(shop: Shop
 def test_without_a_quorum_nothing_starts_elsewhere(shop: Shop, second: str) -> None:
     records = shop.cluster.run(shop.cluster.store.read_records())
     records.etcd_members = {f"https://{records.presence['a' * 32].ip}:2379": True}
-    first, *others = what_if.predict_deaths(records)
+    first, *others = what_if.predict_deaths(records, {})
     assert ("no quorum" in first.no_quorum, [cost.effect for cost in first.costs]) == (True, ["waits"])
     assert [loss.is_bearable for loss in (first, *others)] == [False, True, True]
 
@@ -65,3 +76,66 @@ def test_a_plan_tells_once_of_a_lack_of_room_which_a_deployer_sees_only_of_its_o
         assert ("shop" in said, json.loads(said)["what_if"]["may_die"]) == (False, True)
     with keys.using(keys.add("own", "deploy", "shop")):
         assert "web of shop (1 of 3 replicas) would find no room\n" in shop.ok("status")
+
+
+def test_a_route_that_one_machine_serves_is_lost_with_it(shop: Shop) -> None:
+    api = shop.cluster.api
+    shop.cluster.run(api.etcd.txn([], [op_put(api.keys.metadata("c" * 32, "edge"), "yes")]))
+    shop.up(1, web="ports: ['80:80']")
+    assert "Any one machine may die, at no cost." in shop.ok("status")
+    network = shop.cluster.networks()["shop"]  # as service_proxies with metadata leaves it
+    network = replace(network, routes=tuple(replace(one, metadata=("edge=yes",)) for one in network.routes))
+    shop.cluster.run(api.etcd.txn([], [op_put(api.keys.network("shop"), encode_record(network))]))
+    assert "If core-c dies: no machine would serve the routes of shop at port 80\n" in shop.ok("status")
+    shop.cluster.run(api.etcd.txn([], [op_put(api.keys.metadata("b" * 32, "edge"), "yes")]))
+    assert "Any one machine may die, at no cost." in shop.ok("status")
+
+
+def test_dependants_are_named_and_data_count_also_without_their_service(shop: Shop) -> None:
+    shop.cluster.volumes["a"] = {"shop_data"}
+    shop.up(1, DB, web="depends_on: [db]")
+    assert "and without its disk lose everything; it is needed by web\n" in shop.ok("status")
+    shop.ok("down", "--yes")
+    assert "If core-a dies: the unused volume shop_data would be away, and without its" in shop.ok("status")
+
+
+def test_a_job_waits_with_its_data(shop: Shop) -> None:
+    shop.cluster.volumes["a"] = {"shop_data"}
+    write(shop, "{schedule: daily}")
+    assert "after this release" not in shop.ok("up")
+    assert "If core-a dies: db of shop would wait for the machine, and without its disk" in shop.ok("status")
+
+
+@pytest.mark.usefixtures("builds")
+def test_a_built_image_that_one_machine_has_leaves_no_room_elsewhere(shop: Shop) -> None:
+    shop.up(1, "api: {build: .}")
+    wait("its copies", SECONDS, lambda: "at no cost" in shop.ok("status"))
+    records = shop.cluster.run(shop.cluster.store.read_records())
+    holder = records.targets["shop-api@1.service"].machine
+    for key in [key for key in records.metadata if key[0] != holder and key[1].startswith(BUILT)]:
+        del records.metadata[key]
+    assert [(one.service, one.effect) for one in what_if.Forecast(records).predict_death(holder).costs] == [
+        ("api", "no room")
+    ]
+
+
+def test_a_forecast_that_fails_is_not_known_and_fails_neither_up_nor_status(shop: Shop, monkeypatch) -> None:
+    monkeypatch.setattr(Simulation, "_settle", lambda *_given: 1 / 0)
+    assert "would cost after this release is not known" in shop.up(1)
+    assert "Whether any one machine may die is not known" in (said := shop.ok("status"))
+    assert ("nothing is lost" in said, "core-b" in said) == (False, True)
+    assert json.loads(text := shop.ok("status", "--format=json"))["what_if"]["may_die"] is False
+    assert len(list_costs({"stdout": text})) == 1
+    assert "not known" in shop.refused("drain", "--dry-run", "core-a")
+
+
+async def test_slow_forecasts_have_one_thread_and_nobody_waits_for_their_end(monkeypatch) -> None:
+    forecaster, end, begun = forecasts.Forecaster(), threading.Event(), []
+    with monkeypatch.context() as patch:
+        patch.setattr(forecasts, "SECONDS", 0.05)
+        for _request in range(3):
+            with pytest.raises(forecasts.ForecastError, match="within"):
+                await forecaster.compute(lambda: (begun.append(1), end.wait(10)))
+    end.set()
+    assert await asyncio.gather(forecaster.compute(lambda: 1), forecaster.compute(lambda: 2)) == [1, 2]
+    assert begun == [1]

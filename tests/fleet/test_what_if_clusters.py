@@ -12,6 +12,7 @@ import random
 import time
 from collections import Counter, defaultdict
 from dataclasses import replace
+from unittest.mock import patch
 
 from fakes import SLEEP, FakeMachine, put
 from memory_etcd import Server
@@ -19,11 +20,15 @@ from release_cluster import ReleaseCluster
 from support.seed import SEED
 
 from flotilla.common.network import Peer
+from flotilla.common.unit.faults import KINDS
+from flotilla.common.unit.file import parse_unit
 from flotilla.etcd import op_put
 from flotilla.fleetd.data.upkeep import VolumeUpkeep
-from flotilla.fleetd.releases.what_if import Forecast
+from flotilla.fleetd.releases.simulation import RecordsCopy, Simulation
+from flotilla.fleetd.releases.what_if import Forecast, predict_deaths
+from flotilla.messages.releases import ReleaseUnit
 from flotilla.messages.what_if import Effect
-from flotilla.store.model import encode_record
+from flotilla.store.model import LAUNCHED, encode_record
 
 CLUSTERS = int(os.environ.get("CLUSTERS", "0"))
 TTL = 6
@@ -57,6 +62,28 @@ def list_running(machines: list[FakeMachine]) -> set[str]:
     return {name.partition(".")[0] for machine in machines for name in machine.systemd.active}
 
 
+def is_tied(records, unit, machine: str) -> bool:
+    target, peers = records.targets.get(unit.name), (records.units[name] for name in unit.needs.peers)
+    is_own = machine in (target and target.machine, unit.needs.machine_id)
+    return is_own or any(is_tied(records, peer, machine) for peer in peers)
+
+
+def check_bystanders(draw: random.Random, records) -> None:
+    """Setting units aside changes no forecast, also beside a Quadlet, a fault and a unit that keeps failing."""
+    simulation = Simulation(records)
+    records = simulation.records
+    records.presence.update({key: replace(one, podman="5.4") for key, one in records.presence.items()})
+    text = f"[Unit]\nRequires={draw.choice(sorted(records.units))}\n[Container]\nImage=cache\n"
+    simulation.release([ReleaseUnit("cache.container", LAUNCHED, tuple(parse_unit(text)))], ())
+    sick = records.presence[draw.choice(sorted(records.presence))]
+    records.presence[sick.id] = replace(sick, faults={draw.choice(KINDS): "is sick"})
+    for key in draw.sample(sorted(records.states), min(1, len(records.states))):
+        records.states[key] = replace(records.states[key], active="failed", keeps_failing=True)
+    with patch.object(RecordsCopy, "set_bystanders_aside"):
+        whole = predict_deaths(records, {})
+    assert predict_deaths(records, {}) == whole
+
+
 async def compare(seed: str, folder) -> tuple[dict[str, Effect], dict[str, Effect]]:
     """Kill a machine of a new cluster, and return the effects on its units as they were foretold and as they came."""
     draw, server = random.Random(seed), Server()
@@ -78,6 +105,7 @@ async def compare(seed: str, folder) -> tuple[dict[str, Effect], dict[str, Effec
         before, ran = await machines[0].registry.volumes.read_records(), list_running(machines)
         victim = draw.choice([machine for machine in machines if machine.systemd.active] or machines)
         costs = Forecast(before).predict_death(victim.id).costs
+        check_bystanders(draw, before)
 
         await victim.die()
         await asyncio.sleep(4 * TTL)
@@ -86,9 +114,7 @@ async def compare(seed: str, folder) -> tuple[dict[str, Effect], dict[str, Effec
         for name in ran:
             unit, volumes = after.units[f"{name}.service"], [one for one in after.volumes.values() if one.name == name]
             if name not in running:
-                target = after.targets.get(unit.name)
-                is_tied = victim.id in (target and target.machine, unit.needs.machine_id)
-                happened[name] = Effect.WAITS if is_tied else Effect.NO_ROOM
+                happened[name] = Effect.WAITS if is_tied(after, unit, victim.id) else Effect.NO_ROOM
             elif (victim.id, name) in before.volumes:
                 happened[name] = Effect.FAILS_OVER if any(volume.loss for volume in volumes) else Effect.LOSES
         foretold = {cost.application: cost.effect for cost in costs if cost.application in ran}

@@ -22,9 +22,9 @@ class Effect(StrEnum):
 
 @dataclass(frozen=True)
 class Cost:
-    """What would become of a service, or of a unit of no application.
+    """What would become of a service, a unit of no application, a proxy's routes, or a volume that nothing uses.
 
-    :ivar text: one sentence, which names nothing of other applications
+    :ivar text: one sentence, which names nothing of other applications, and nothing that a viewer may not read
     :ivar reason: the scheduler's words, which may
     """
 
@@ -60,7 +60,10 @@ class MachineLoss:
 
 @dataclass(frozen=True)
 class WhatIf:
-    """The loss of each machine by itself. ``summary`` is one line that says whether any one of them ``may_die``."""
+    """The loss of each machine by itself. ``summary`` is one line that says whether any one of them ``may_die``.
+
+    If that is not known, it says why, and there are no ``machines``.
+    """
 
     summary: str
     may_die: bool = False

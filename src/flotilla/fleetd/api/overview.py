@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -17,12 +16,14 @@ from ...messages.figures import ReadFigures
 from ...messages.overview import Overview, Problem, ServiceFigures
 from ...messages.releases import Application, Release, StoredUnit
 from ...messages.service_names import choose_services, explain_missing, require_application, short_name
+from ...messages.what_if import MachineLoss, WhatIf
 from ...plan.addresses import list_addresses
 from ..data.standby_verdict import judge_standbys
 from ..leader.notices import Notice
 from ..leader.records import ClusterRecords
 from ..leader.verifications import judge_verifications
 from ..releases import observe, overview, what_if
+from ..releases.forecasts import Forecaster, ForecastError
 from ..streams.figures import gather_figures
 from .answers import ApiError
 from .applications import Applications, read_name
@@ -40,34 +41,42 @@ def _may_see(problem: Problem) -> bool:
     return client.sees_all or bool(problem.state)
 
 
-async def _add_forecasts(answer: Overview, records: ClusterRecords, request: web.Request) -> Overview:
-    """Add what deaths of machines would cost for ``what_if``, and what a drain would for the ids in ``drain``."""
-    client = get_client()
-    if "what_if" in request.query and records.presence:
-        losses = await asyncio.to_thread(what_if.predict_deaths, records)
-        shown = losses if client.sees_all else [what_if.confine(loss, client.sees) for loss in losses]
-        answer = replace(answer, what_if=what_if.summarise(shown, is_confined=not client.sees_all))
-    if machines := list(dict.fromkeys(request.query.getall("drain", ()))):
-        if absent := [machine for machine in machines if machine not in records.presence]:
-            raise ApiError(404, f"machine {records.host_name(absent[0])} is not present, so a drain would move nothing")
-        moves_volumes = request.query.get("volumes") != "keep"
-        loss = await asyncio.to_thread(lambda: what_if.Forecast(records).predict_drain(machines, moves_volumes))
-        answer = replace(answer, drain=loss if client.sees_all else what_if.confine(loss, client.sees))
-    return answer
-
-
 class Overviews:
     """The handlers. ``notices`` gives what people have been told of."""
 
     def __init__(self, registry: Registry, applications: Applications, notices: Callable[[], Sequence[Notice]]) -> None:
         self._registry, self._applications, self._notices = registry, applications, notices
+        self._forecaster = Forecaster()
+
+    async def _predict_deaths(self, records: ClusterRecords) -> WhatIf:
+        client, networks = get_client(), await self._applications.store.read_networks()
+        try:
+            losses = await self._forecaster.compute(lambda: what_if.predict_deaths(records, networks))
+        except ForecastError as error:
+            return WhatIf(f"Whether any one machine may die is not known: {error}.")
+        shown = losses if client.sees_all else [what_if.confine(loss, client.sees) for loss in losses]
+        return what_if.summarise(shown, is_confined=not client.sees_all)
+
+    async def _predict_drain(self, records: ClusterRecords, machines: list[str], moves_volumes: bool) -> MachineLoss:
+        if absent := [machine for machine in machines if machine not in records.presence]:
+            raise ApiError(404, f"machine {records.host_name(absent[0])} is not present, so a drain would move nothing")
+        try:
+            loss = await self._forecaster.compute(
+                lambda: what_if.Forecast(records).predict_drain(machines, moves_volumes)
+            )
+        except ForecastError as error:
+            raise ApiError(500, f"what the drain would leave down is not known: {error}") from None
+        return loss if get_client().sees_all else what_if.confine(loss, get_client().sees)
 
     async def _read_release(self, history: Application) -> Release:
         current = history.current
         return (current and await self._applications.store.release(history.name, current.number)) or Release()
 
     async def get(self, request: web.Request) -> web.Response:
-        """Answer with all applications, or with ``application``; with its addresses only if ``addresses`` is given."""
+        """Answer with all applications, or with ``application``; with its addresses only if ``addresses`` is given.
+
+        ``what_if`` adds what deaths of machines would cost, and ``drain`` what a drain of these machines would.
+        """
         records, wanted = await self._applications.store.read_records(), request.query.get("application")
         if wanted is not None:
             require_access(wanted)
@@ -93,7 +102,12 @@ class Overviews:
         listed = tuple(overview.list_machines(records))
         shown, lacks_alarms = tuple(filter(_may_see, problems)), self._applications.lacks_alarms
         answer = Overview(tuple(applications), listed, records.etcd_members, shown, lacks_alarms)
-        return record_answer(await _add_forecasts(answer, records, request))
+        if "what_if" in request.query and records.presence:
+            answer = replace(answer, what_if=await self._predict_deaths(records))
+        if drained := list(dict.fromkeys(request.query.getall("drain", ()))):
+            moves_volumes = request.query.get("volumes") != "keep"
+            answer = replace(answer, drain=await self._predict_drain(records, drained, moves_volumes))
+        return record_answer(answer)
 
     async def get_figures(self, request: web.Request) -> web.Response:
         """Answer with the figures of each service that has containers; with ``day`` also with those of the last day."""

@@ -41,6 +41,7 @@ from ..leader.conflicts import Activity, Clearance, judge_release
 from ..leader.records import ClusterRecords
 from . import pieces, space, what_if
 from .clones import choose_copy
+from .forecasts import Forecaster, ForecastError
 from .secrets import SecretStore, to_stored
 from .store import ClusterView, ConflictError, MixedVersionsError, ReleaseStore
 
@@ -89,6 +90,7 @@ class Admission:
         self._store = store
         self._secrets = SecretStore(store.files)
         self._ask_machines = ask_machines
+        self._forecaster = Forecaster()
         self._reports: dict[tuple[str, str, MachineRequest], Sequence[MachineReport]] = {}
 
     async def plan(self, name: str, request: ReleaseRequest, rights: Rights = UNRESTRICTED) -> ReleasePlan:
@@ -110,11 +112,18 @@ class Admission:
         if plan.takeover:  # the client is about to stop containers for it
             _check_versions(view.records)
         if not plan.refusals and what_if.changes_placement(view.records, plan.release.units):
-            records = await self._store.read_records()
-            losses = await asyncio.to_thread(what_if.find_new_costs, records, plan.release.units, plan.volumes)
-            shown = [what_if.confine(loss, {name}.__contains__) for loss in losses] if rights.read_held else losses
-            plan = replace(plan, warnings=(*plan.warnings, *what_if.list_warnings(shown)))
+            plan = replace(plan, warnings=(*plan.warnings, *await self._warn_of_costs(name, plan, rights)))
         return await _add_next_runs(plan)
+
+    async def _warn_of_costs(self, name: str, plan: ReleasePlan, rights: Rights) -> list[str]:
+        """Return a sentence for each cost that a release adds to the death of a machine."""
+        records, units = await self._store.read_records(), plan.release.units
+        try:
+            losses = await self._forecaster.compute(lambda: what_if.find_new_costs(records, units, plan.volumes))
+        except ForecastError as error:
+            return [f"what the death of a machine would cost after this release is not known: {error}"]
+        shown = [what_if.confine(loss, {name}.__contains__) for loss in losses] if rights.read_held else losses
+        return what_if.list_warnings(shown)
 
     async def plan_seed(self, name: str, request: ReleaseRequest, copy: RestorePlan) -> RestorePlan:
         """Return where the leader's own request for a new clone would bring the data of a copy. Raises PlanError."""

@@ -55,15 +55,20 @@ class RecordsCopy(ClusterRecords):
         """Keep only the place of each unit that the death of another machine cannot move. Most units are such."""
         placement = Placement(self.to_scheduler_input())
         units = placement.given.units
-        if placement.healing.is_needed or any(one.needs.replaces or is_quadlet(name) for name, one in units.items()):
+        if any(one.needs.replaces for one in units.values()):
             return
         placement.place_all()
-        peers = {peer for unit in units.values() for peer in unit.needs.peers}
+        bound = {*placement.grouped, *placement.incomplete}.union(
+            *(unit.needs.peers for unit in units.values()),
+            *(unit.dependencies for unit in units.values() if is_quadlet(unit.name)),
+        )
+        failing = {name for (_machine, name), state in self.states.items() if state.keeps_failing}
         for name, machine in placement.placed.items():
             unit = units[name]
-            is_bound = name in peers or unit.needs.peers or unit.needs.data or unit.data_if_written
+            is_bound = name in bound or unit.needs.peers or unit.needs.data or unit.data_if_written
             is_at_rest = placement.held.get(name) == {machine} and name in self.targets and name not in self.moves
-            if is_at_rest and not is_bound and name.endswith(".service") and name not in placement.leaving:
+            may_leave = name in placement.leaving or name in failing or self.presence[machine].faults
+            if is_at_rest and name.endswith(".service") and not (is_bound or may_leave):
                 self.bystanders.setdefault(machine, Host(self.presence[machine])).add(name, unit.needs)
                 del self.units[name], self.targets[name], self.assigns[machine, name]
                 self.states.pop((machine, name), None)

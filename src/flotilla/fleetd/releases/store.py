@@ -152,6 +152,10 @@ class ReleaseStore:
         kinds = ("assign", "member", "volume", "snapshot", "protection", "job", "cut", "found")
         return ClusterRecords(self.keys, (await self._read(*kinds))[0])
 
+    async def read_networks(self) -> dict[str, ApplicationNetwork]:
+        """Return the names and routes of each application."""
+        return decode_all(ApplicationNetwork, self.keys.network(), (await self.etcd.prefix(self.keys.network())).kvs)
+
     async def summaries(self) -> list[ApplicationSummary]:
         """Return all applications by name."""
         records = ClusterRecords(self.keys, (await self._read("volume"))[0])

@@ -6,16 +6,17 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from ...common.network import ApplicationNetwork, Route, has_metadata
 from ...common.unit.file import Requirements, requirements, runs_once
 from ...common.unit.records import BUILT
 from ...messages.releases import ReleaseUnit
 from ...messages.service_names import short_name
-from ...messages.volumes import Volume, VolumeStatus
+from ...messages.volumes import RECORDED, Volume, VolumeStatus
 from ...messages.what_if import Cost, Effect, MachineLoss, WhatIf
-from ...store.model import LAUNCHED, Target, Unit
+from ...store.model import LAUNCHED, Machine, Target, Unit
 from ..data.standby_verdict import judge_quorum
 from ..data.status import Statuses
 from ..leader.notices import is_on_trial
@@ -42,24 +43,71 @@ def _is_meant_to_run(unit: Unit, target: Target) -> bool:
     return unit.desired == LAUNCHED and not (runs_once(unit.options) or has_ended)
 
 
+def _is_tied(records: ClusterRecords, name: str, machines: Collection[str]) -> bool:
+    """Whether a unit can run on no other machine than one of these, however much room that has."""
+    pinned = records.units[name].needs.machine_id
+    is_pinned = bool(pinned) and any(machine.startswith(pinned) for machine in machines)
+    return is_pinned or records.targets.get(name, Target()).machine in machines
+
+
+def _list_serving(route: Route, machines: Collection[Machine]) -> list[str]:
+    """Return the ids of the machines at which clients reach a route."""
+    owners = [one for one in machines if route.address and one.ip == route.address]
+    return [one.id for one in owners or machines if has_metadata(one.metadata, route.metadata)]
+
+
+def _find_lone_routes(records: ClusterRecords, networks: Mapping[str, ApplicationNetwork]) -> dict[str, list[Cost]]:
+    """Return by machine the costs of the routes that no other one serves. A viewer may not read their hosts."""
+    ports: dict[tuple[str, str, str], set[str]] = {}
+    for application, network in sorted(networks.items()):
+        serving: dict[object, set[str]] = {}
+        for route in network.routes:
+            serving.setdefault(route.key, set()).update(_list_serving(route, records.presence.values()))
+        for route in (one for one in network.routes if len(serving[one.key]) == 1):
+            ports.setdefault((min(serving[route.key]), application, route.proxy), set()).add(route.ports_text)
+    costs: dict[str, list[Cost]] = {}
+    for (machine, application, proxy), own in ports.items():
+        text = f"no machine would serve the routes of {application} at port {', '.join(sorted(own))}"
+        costs.setdefault(machine, []).append(Cost(application, short_name(application, proxy), Effect.WAITS, text))
+    return costs
+
+
+def _is_unused(status: VolumeStatus) -> bool:
+    """Whether data are kept for a service that is removed or scaled to 0. Copies are no such data."""
+    volume = status.volume
+    is_spare = volume.kept_until or volume.copy_of or volume.disposable or volume.missing
+    return status.kind == RECORDED and not (status.units or is_spare)
+
+
 class Forecast:
     """Tries losses of machines on one state of the records, which it does not change."""
 
-    def __init__(self, records: ClusterRecords) -> None:
+    def __init__(self, records: ClusterRecords, networks: Mapping[str, ApplicationNetwork] | None = None) -> None:
         self._records = records = RecordsCopy(records)
         self._reduced = RecordsCopy(records)
         self._reduced.set_bystanders_aside()
-        placed = {name for machine, name in records.assigns if machine in records.presence}
+        self._copies = Counter(name for machine, name in records.assigns if machine in records.presence)
         self._running = {
             name: _find_service(unit)
             for name, unit in records.units.items()
-            if name in placed and _is_meant_to_run(unit, records.targets.get(name, Target()))
+            if name in self._copies and _is_meant_to_run(unit, records.targets.get(name, Target()))
         }
         self._replicas = Counter(own for name, own in self._running.items() if records.units[name].claims.container)
+        self._dependants: dict[Service, set[str]] = {}
+        for name, (application, dependant) in self._running.items():
+            for needed in records.units[name].mark("Needs").split():
+                self._dependants.setdefault((application, short_name(application, needed)), set()).add(dependant)
+        self._certain = _find_lone_routes(records, networks or {})
+        """By machine, the costs of its death that no plan of the scheduler changes."""
         self._data: dict[str, dict[Service, list[VolumeStatus]]] = {}
         for status in Statuses(records).list_all() if records.volumes or records.found else ():
             for service in {_find_service(records.units[name]) for name in status.units}:
                 self._data.setdefault(status.volume.machine, {}).setdefault(service, []).append(status)
+            if _is_unused(status):
+                volume = status.volume
+                text = f"the unused volume {volume.name} would be away, and without its disk lose {status.at_risk}"
+                cost = Cost(volume.application, volume.name, Effect.LOSES, text)
+                self._certain.setdefault(volume.machine, []).append(cost)
 
     def predict_death(self, machine: str) -> MachineLoss:
         """Return what it would cost if a present machine died now."""
@@ -67,13 +115,12 @@ class Forecast:
         simulation.records.bring_back(machine, records)
         if no_quorum := judge_quorum(records, machine):
             held = (name for holder, name in records.assigns if holder == machine and name in self._running)
-            is_alone = len(records.presence) == 1
-            down = {name: (Effect.WAITS, "") for name in held if is_alone or not records.units[name].is_global}
+            down = {name: (Effect.WAITS, "") for name in held if self._copies[name] == 1}
         else:
             simulation.kill(machine)
             down = self._list_down(simulation, [machine])
         costs = self._list_costs(down, self._data.get(machine, {}), simulation.failed_over)
-        return MachineLoss(records.host_name(machine), tuple(costs), no_quorum)
+        return MachineLoss(records.host_name(machine), (*costs, *self._certain.get(machine, ())), no_quorum)
 
     def predict_drain(self, machines: Sequence[str], moves_volumes: bool) -> MachineLoss:
         """Return what a drain of present machines would cost. It loses only data that services may leave."""
@@ -89,13 +136,18 @@ class Forecast:
         down = {}
         for name in simulation.affected & self._running.keys():
             if not simulation.has_place(name):
-                target = simulation.records.targets.get(name, Target())
-                pinned = self._records.units[name].needs.machine_id
-                is_tied = target.machine in machines or (pinned and any(key.startswith(pinned) for key in machines))
-                reason = with_names(self._records, target.reason)
+                is_tied = any(_is_tied(simulation.records, one, machines) for one in self._add_peers(name))
+                reason = with_names(self._records, simulation.records.targets.get(name, Target()).reason)
                 # why a drain leaves a volume behind is at the end of the reason
                 down[name] = (Effect.WAITS, reason.partition("; ")[2]) if is_tied else (Effect.NO_ROOM, reason)
         return down
+
+    def _add_peers(self, name: str) -> list[str]:
+        """Return a unit's name, those of the units beside which it has to run, and so on."""
+        units, found = self._records.units, [name]
+        for one in found:
+            found += [peer for peer in units[one].needs.peers if peer in units and peer not in found]
+        return found
 
     def _list_costs(
         self, down: dict[str, tuple[Effect, str]], data: dict[Service, list[VolumeStatus]], failed_over: Collection[str]
@@ -112,9 +164,12 @@ class Forecast:
             if names := stopped.get(key):
                 effect, reason = down[names[0]]
                 count = sum(bool(self._records.units[name].claims.container) for name in names)
-                title += f" ({count} of {self._replicas[key]} replicas)" if 0 < count < self._replicas[key] else ""
+                is_partial = 0 < count < self._replicas[key]
+                title += f" ({count} of {self._replicas[key]} replicas)" if is_partial else ""
                 text = "would wait for the machine" if effect is Effect.WAITS else "would find no room"
                 text += f", and without its disk lose {risk}" if risk else ""
+                if key in self._dependants and not is_partial:
+                    text += f"; it is needed by {', '.join(sorted(self._dependants[key]))}"
                 yield Cost(application, service, effect, f"{title} {text}", reason)
             elif application in failed_over and all(status.standby for status in statuses):
                 is_proved = all(status.standby and status.standby.verdict.is_proved for status in statuses)
@@ -125,9 +180,9 @@ class Forecast:
                 yield Cost(application, service, Effect.LOSES, f"{title} would be without this machine's {left}")
 
 
-def predict_deaths(records: ClusterRecords) -> list[MachineLoss]:
+def predict_deaths(records: ClusterRecords, networks: Mapping[str, ApplicationNetwork]) -> list[MachineLoss]:
     """Return what the death of each present machine would cost, by name."""
-    forecast = Forecast(records)
+    forecast = Forecast(records, networks)
     return [forecast.predict_death(machine) for machine in sorted(records.presence, key=records.host_name)]
 
 

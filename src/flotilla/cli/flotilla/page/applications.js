@@ -265,7 +265,7 @@ async function readWhatIf() {
   const begun = Date.now();
   view.nextWhatIf = Infinity;
   try {
-    const { what_if: { summary, may_die: mayDie, machines } } = await (await ask("GET", `${API}/overview?what_if=1`)).json();
+    const { what_if: { summary, may_die: mayDie, machines = [] } } = await (await ask("GET", `${API}/overview?what_if=1`)).json();
     const lines = machines.flatMap(({ machine, no_quorum: noQuorum, costs = [] }) => {
       const texts = [noQuorum, ...costs.map(({ text, reason }) => (reason ? `${text} (${reason})` : text))].filter(Boolean);
       return (texts.length ? texts : ["nothing is lost"]).map((text) => h("p", { textContent: `If ${machine} dies: ${text}` }));

@@ -9,8 +9,11 @@ from __future__ import annotations
 import copy
 import dataclasses
 import json
+from pathlib import Path
 
 import pytest
+from ansible.parsing.dataloader import DataLoader
+from ansible.template import Templar, trust_as_template
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import status as report
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster
 from ansible_collections.flotilla.cluster.tests.unit.plugins import planned
@@ -75,6 +78,21 @@ def test_a_cluster_in_order(seen):
     assert status["members"] == [{"name": "core-01"}]
     assert status["hosts"][0]["docker"]["running"] == 2
     assert status["units"][0]["places"] == [{"host": "core-01", "sub": "running"}]
+
+
+def test_the_report_has_a_line_for_the_death_of_each_machine(seen):
+    def render():
+        status = cluster_status(**seen, now=NOW) | {"members": []}
+        source = (Path(report.__file__).resolve().parents[3] / "playbooks/templates/status.txt.j2").read_text()
+        variables = {"__status": status, "__flotilla_look": {"settings": {"etcd_token": "test"}}}
+        return Templar(loader=DataLoader(), variables=variables).template(trust_as_template(source))
+
+    assert "if a machine dies" not in render()
+    first = {"machine": "core-01", "no_quorum": "no quorum", "costs": [{"text": "db waits"}]}
+    forecast = {"summary": "Not every.", "machines": [first, {"machine": "core-02", "no_quorum": "", "costs": []}]}
+    seen["status"]["stdout"] = json.dumps({"problems": [], "what_if": forecast})
+    lines = ["if a machine dies", "  Not every.", "  core-01: no quorum; db waits", "  core-02: nothing is lost"]
+    assert "\n".join(["", "", *lines, "", "units"]) in render()
 
 
 def test_a_daily_snapshot_that_has_failed_needs_attention(seen):
