@@ -254,7 +254,8 @@ def map_texts(value: T, change: Callable[[str], str]) -> T:
     elif isinstance(value, (list, tuple)):
         result = type(value)(map_texts(inner, change) for inner in value)
     elif dataclasses.is_dataclass(value):
-        result = cast("Any", type(value))(**{name: map_texts(inner, change) for name, inner in vars(value).items()})
+        names = (field.name for field in dataclasses.fields(value))  # vars() has cached properties too
+        result = cast("Any", type(value))(**{name: map_texts(getattr(value, name), change) for name in names})
     return cast("T", result)
 
 
