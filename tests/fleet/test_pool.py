@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from support import debian
 
 from flotilla.fleetd.streams.peers import Identity
 from flotilla.messages.errors import CtlError
@@ -212,6 +213,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     (tmp_path / "systemd-run").write_text('#!/bin/sh\nwhile [ "$1" != rsync ]; do shift; done; exec "$@"')
     (tmp_path / "findmnt").write_text("""#!/bin/sh\necho '{"filesystems": []}'""")
     (tmp_path / "systemd-run").chmod(0o755)
+    debian.put_rsync(tmp_path)
     monkeypatch.setattr(frozen, "COPIES", tmp_path / "copies")
     return str(Storage(str(tmp_path / "folder")).create())
 

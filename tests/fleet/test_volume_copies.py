@@ -58,10 +58,7 @@ def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.fixture(params=["3.2.7", "newest"])
 def _rsync(request: pytest.FixtureRequest, programs: Path) -> None:
-    is_old = request.param != "newest"
-    root = debian.unpack("rsync=3.2.7", "libpopt0", suite="bookworm") if is_old else debian.unpack("rsync", "libpopt0")
-    libraries = next(root.rglob("libpopt.so.0")).parent
-    install(programs / "rsync", f'LD_LIBRARY_PATH={libraries} exec {root}/usr/bin/rsync "$@"')
+    debian.put_rsync(programs, is_oldest=request.param != "newest")
 
 
 @pytest.fixture

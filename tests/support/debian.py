@@ -63,3 +63,11 @@ def program(name: str, package: str) -> Path:
     """A program from PATH, or else from its unpacked package."""
     found = shutil.which(name)
     return Path(found) if found else unpack(package) / "usr/bin" / name
+
+
+def put_rsync(folder: Path, *, is_oldest: bool = False) -> None:
+    """Write a script into a folder that runs the newest rsync that this machine can get, or Debian 12's oldest."""
+    root = unpack("rsync=3.2.7", "libpopt0", suite="bookworm") if is_oldest else unpack("rsync", "libpopt0")
+    libraries = next(root.rglob("libpopt.so.0")).parent
+    (folder / "rsync").write_text(f'#!/bin/sh\nLD_LIBRARY_PATH={libraries} exec {root}/usr/bin/rsync "$@"\n')
+    (folder / "rsync").chmod(0o755)
