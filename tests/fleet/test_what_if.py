@@ -16,6 +16,7 @@ from shop import Shop
 from support.wait import wait
 from test_flotilla import builds  # noqa: F401
 from test_standby import runs_on, second, write  # noqa: F401
+from test_viewer import as_viewer
 
 from flotilla.common.unit.records import BUILT
 from flotilla.etcd import op_put
@@ -76,6 +77,16 @@ def test_a_plan_tells_once_of_a_lack_of_room_which_a_deployer_sees_only_of_its_o
         assert ("shop" in said, json.loads(said)["what_if"]["may_die"]) == (False, True)
     with keys.using(keys.add("own", "deploy", "shop")):
         assert "web of shop (1 of 3 replicas) would find no room\n" in shop.ok("status")
+
+
+def test_a_viewer_gets_the_forecast_without_the_words_of_the_scheduler(shop: Shop) -> None:
+    (shop.folder / "compose.yaml").write_text(ON_EACH % 3)
+    shop.ok("up")
+    cost = "web of shop (1 of 3 replicas) would find no room"
+    assert f"If core-a dies: {cost} (none of 2" in shop.ok("status")
+    with as_viewer():
+        assert f"If core-a dies: {cost}\n" in shop.ok("status")
+        assert f"With core-b drained, {cost}\n" in shop.refused("drain", "--dry-run", "core-b")
 
 
 def test_a_route_that_one_machine_serves_is_lost_with_it(shop: Shop) -> None:

@@ -97,6 +97,7 @@ _VOLUME = _record(
     error=_hide,
     loss=_hide,
 )
+_LOSS = _record("machine no_quorum", costs=_record("application service effect text"))
 _APPLICATION = _record(
     "missing announced",
     application=_HISTORY,
@@ -160,6 +161,8 @@ RESOURCES: dict[str, Filter | None] = {
         etcd=_each(_show),
         problems=_keep_of_problems,
         lacks_alarms=_show,
+        what_if=_record("summary may_die", machines=_LOSS),
+        drain=_LOSS,
     ),
     "records": _keep_of_records,
     "releases": _HISTORY,
