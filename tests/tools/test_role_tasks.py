@@ -107,7 +107,7 @@ def test_hosts_let_in_one_that_joins_before_it_needs_them() -> None:
 def test_a_member_that_joins_by_itself_tries_no_ports(tmp_path: Path) -> None:
     """The other hosts do not answer then, and the next one to join has no etcd yet."""
     tasks = Path(shutil.copytree(ROOT / "roles/etcd/tasks", tmp_path / "tasks"))
-    for name in ("plan.yml", "install.yml"):
+    for name in ("plan.yml", "install.yml", "fetch_daily.yml"):
         (tasks / name).write_text("[]")
     main = tasks / "main.yml"
     main.write_text(main.read_text().replace("flotilla.cluster.host_service", "service_stub"))
@@ -116,7 +116,7 @@ def test_a_member_that_joins_by_itself_tries_no_ports(tmp_path: Path) -> None:
     own = {"due": ["ports"], "probe": {"listen": [], "admit": [], "targets": []}}
     variables = {
         "__flotilla_plan": {"hosts": {"one": own}, "links": {}, "begun": False},
-        "__etcd_plan": {"unclear": False, "service": {}, "token_left": False},
+        "__etcd_plan": {"unclear": False, "service": {}, "timer": {}, "token_left": False},
     }
     steps = [
         {"ansible.builtin.include_tasks": str(main), "vars": {"__etcd_joiner": "one"}},
