@@ -218,7 +218,7 @@ def test_a_new_cluster_reaches_an_sftp_target_with_the_keys_of_its_settings(save
     forget_cluster(saved)
     saved.ok("-p", "shop", "secret", "rm", "--yes", "BACKUP_KEY")
     set_secrets(saved, "first", "BACKUP_PASSWORD")
-    assert "backup needs the variable BACKUP_KEY" in saved.refused("restore", "--yes")
+    assert "'flotilla secret set BACKUP_KEY <FILE'" in saved.refused("restore", "--yes")
     saved.ok("secret", "set", f"BACKUP_KEY={login['ssh_key']}")
     saved.ok("restore", "--yes")
     assert read_logins()[name_backup_file("shop")] == login
