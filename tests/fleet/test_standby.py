@@ -145,7 +145,8 @@ def test_a_drain_ends_when_the_standby_is_back(shop: Shop, role: str) -> None:
 
 
 def test_a_drain_fails_if_no_machine_is_left_for_the_standby(shop: Shop, second: str) -> None:
-    said = shop.refused("drain", "core-b", "core-c")
+    (third,) = {"b", "c"} - {second}
+    said = shop.refused("drain", f"core-{third}", f"core-{second}")  # in this order the copy cannot go to the third
     assert f"its standby machine core-{second} is drained, and no other machine could run it" in said
     assert "no other machine could run it" in shop.refused("status")
 
