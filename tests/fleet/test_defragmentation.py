@@ -18,11 +18,13 @@ SMALL, HOLLOW, FULL = (100, 5), (2000, 5), (2000, 1990)
         ([(1000, 600), (1000, 600), (1000, 600)], False, Step.REST, 0),
         ([HOLLOW, SMALL, HOLLOW], False, Step.DEFRAGMENT, 2),
         ([FULL, (1700, 1400), FULL], True, Step.DEFRAGMENT, 1),
+        # one that has yet to count what a compaction has freed
+        ([SMALL, SMALL, FULL], True, Step.DEFRAGMENT, 2),
         # the leader renews all leases, so it is never stopped while another can lead
         ([HOLLOW, SMALL, SMALL], True, Step.HAND_ON, 1),
         ([HOLLOW], True, Step.DEFRAGMENT, 0),
         ([(2000, 100)], True, Step.REST, 0),
-        ([SMALL, SMALL, FULL], True, Step.REST, 0),
+        ([(1700, 1690), (1700, 1690), (1880, 1690)], True, Step.REST, 0),
         ([SMALL, SMALL, SMALL], True, Step.DISARM, 0),
     ],
 )

@@ -49,19 +49,21 @@ def is_tight(status: e.Status) -> bool:
     return 0 < TIGHT * status.quota <= status.size
 
 
-def is_due(status: e.Status) -> bool:
+def is_due(status: e.Status, in_use: int) -> bool:
     """Whether a database is worth defragmenting. etcd reuses free pages, so a small one never is."""
-    unused = status.size - status.in_use
-    return 0 < GAIN * status.quota <= unused and (unused >= status.in_use or is_tight(status))
+    unused = status.size - in_use
+    return 0 < GAIN * status.quota <= unused and (unused >= in_use or is_tight(status))
 
 
 def choose_step(leader: e.Status, followers: Sequence[e.Status], is_alarmed: bool) -> tuple[Step, e.Status]:
     """Return the next step for a cluster whose members are all well, and the member that it is addressed to."""
-    if due := next(filter(is_due, followers), None):
+    # All have the same data, but each counts freed pages only some commits later, and a full etcd makes none.
+    in_use = min(status.in_use for status in (leader, *followers))
+    if due := next((status for status in followers if is_due(status, in_use)), None):
         return Step.DEFRAGMENT, due
-    if is_due(leader) and followers:
+    if is_due(leader, in_use) and followers:
         return Step.HAND_ON, followers[0]
-    if is_due(leader) and leader.in_use <= MOST_ALONE:
+    if is_due(leader, in_use) and in_use <= MOST_ALONE:
         return Step.DEFRAGMENT, leader
     has_room = all(status.size < FULL * status.quota for status in (leader, *followers))
     return Step.DISARM if is_alarmed and has_room else Step.REST, leader
