@@ -72,7 +72,7 @@ def vault(lab: Lab, verb: str) -> None:
 
 
 def test_lost_passwords_are_refused_and_recovered(lab: Lab) -> None:
-    on_hosts = on_all(lab, SECRETS)
+    on_hosts, upkeep_before = on_all(lab, SECRETS), lab.on(lab.hosts[1], "cat /etc/fleet/etcd-upkeep")
     shutil.rmtree(lab.folder / "pki/etcd-users")
     said = words(lab.play("site.yml", fails=True))
     assert "etcd-users/files is missing" in said
@@ -82,6 +82,8 @@ def test_lost_passwords_are_refused_and_recovered(lab: Lab) -> None:
     assert not [
         secret for secret in files_below(lab.folder / "pki/etcd-users").values() if secret.decode().strip() in said
     ]
+    upkeep = json.loads(lab.on(lab.hosts[1], "cat /etc/fleet/etcd-upkeep"))["password"]
+    assert (upkeep in said, upkeep in upkeep_before) == (False, False)
     assert unchanged(lab.play("site.yml"))
     assert on_all(lab, SECRETS) == on_hosts
 

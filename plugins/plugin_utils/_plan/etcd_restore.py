@@ -55,9 +55,5 @@ def plan_etcd_restore(
         {"name": name, "password": value, "update_password": "always"} for name, value in passwords.items() if value
     ]
     if root and passwords[secrets.API]:
-        password = secrets.derive_upkeep_password(root, passwords[secrets.API])
-        # an older snapshot lacks this user, and so its role
-        users.append(
-            {"name": secrets.UPKEEP, "password": password, "update_password": "always", "roles": [secrets.ROOT]}
-        )
+        users.append(secrets.describe_upkeep_user(root, passwords[secrets.API]))
     return EtcdRestorePlan(problems or unconfirmed(host, loss), peers, f"{token}-{time}", snapshot, root, users)

@@ -10,7 +10,7 @@ import dataclasses
 import typing as t
 
 from ...module_utils._host.credentials import FILES
-from . import secrets
+from . import fleet, member, secrets
 from .hosts import Cluster, Controller, Host, Write, Writing
 from .rotation import partial_problems
 from .secrets import API, ENGINE, ROOT, Stored
@@ -21,9 +21,11 @@ class SecretRotationPlan(Writing):
     """One step of a rotation. A run may be killed after any of its writes without losing a value.
 
     :ivar root_password: the new password of etcd's user root, "" unless this step replaces it
+    :ivar upkeep: the user whose password follows from root's, and the files in which members may have it
     """
 
     root_password: str = ""
+    upkeep: dict[str, t.Any] = dataclasses.field(default_factory=dict)
 
 
 def retired(own: Stored, values: t.Iterable[str]) -> list[Write]:
@@ -57,8 +59,10 @@ def plan_secret_rotation(host: Host, cluster: Cluster, controller: Controller, s
         ``root`` replaces the password of etcd's user root
     """
     if step == "root":
-        password = controller.new_secret()
-        return SecretRotationPlan([], _replaced(secrets.stored(host, controller, ROOT), password), password)
+        password, api = controller.new_secret(), secrets.stored(host, controller, API).current
+        files = [fleet.UPKEEP, member.UPKEEP] if api else []
+        upkeep = {"user": secrets.describe_upkeep_user(password, api), "files": files}
+        return SecretRotationPlan([], _replaced(secrets.stored(host, controller, ROOT), password), password, upkeep)
     problems = list(partial_problems(host, cluster, "a host that is left out would lose its access"))
     # what later steps write, before the first one has changed any machine
     problems += controller.unkept(secrets.stored(host, controller, name).path for name in (FILES, ROOT, API, ENGINE))

@@ -97,6 +97,11 @@ def derive_upkeep_password(root: str, api: str) -> str:
     return derived(root, f"{UPKEEP} {api}")
 
 
+def describe_upkeep_user(root: str, api: str) -> dict[str, t.Any]:
+    """Return ``UPKEEP`` for module ``etcd_auth``, with its role, as older data of etcd lack both."""
+    return {"name": UPKEEP, "password": derive_upkeep_password(root, api), "update_password": "always", "roles": [ROOT]}
+
+
 def derivable(host: Host, controller: Controller, user: str) -> list[str]:
     """Return the passwords of a user that root's present and earlier ones give; [] for one that is no machine."""
     root = stored(host, controller, ROOT)
