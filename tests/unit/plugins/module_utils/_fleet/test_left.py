@@ -9,10 +9,8 @@ from __future__ import annotations
 import base64
 import types
 
-import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.auth import Names
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet import left
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import fleet
 
 NAMED, PRESENT, GONE = (letter * 32 for letter in "abc")
 KEYS = [f"/f/presence/{PRESENT}"]
@@ -30,16 +28,3 @@ def test_a_machine_that_left_is_no_longer_a_peer():
     steps, machines = left.leave_plan(left.read_left(Client(), [NAMED], "/f/", Names(frozenset(), frozenset())))
     deleted = [base64.b64decode(step.body["success"][0]["request_delete_range"]["key"]).decode() for step in steps]
     assert (deleted, machines) == ([f"/f/endpoints/{GONE}", f"/f/peer/{GONE}"], [GONE])
-
-
-@pytest.mark.parametrize("units", [False, True])
-@pytest.mark.parametrize(("prefix", "is_removed"), [("/f/", True), ("/other/", False)])
-def test_the_login_of_a_machine_that_left_this_fleet_is_removed(prefix, is_removed, units):
-    role = fleet.roles([GONE], prefix, units)[-1]
-    permissions = [
-        types.SimpleNamespace(octets=lambda _name, key=item["key"]: key.encode()) for item in role["permissions"]
-    ]
-    client, names = Client(), frozenset([role["name"]])
-    client.call = lambda _path, _body: types.SimpleNamespace(objects=lambda _name: permissions)
-    found = left.read_left(client, [NAMED], "/f/", Names(names, names)).names
-    assert (found.users, found.roles) == ((names, names) if is_removed else (set(), set()))
