@@ -111,6 +111,14 @@ volumes:
       description: The name of the host to which a failover is proved to work now, or empty.
       type: str
       sample: core-02
+    standby_verdict:
+      description:
+        - Whether a failover would work now, with C(finding), C(evidence) and C(time).
+        - The evidence names the volumes and databases that would go back to the standby copy.
+      type: dict
+    loses_no_commit:
+      description: Whether a failover is proved to keep every acknowledged commit of its PostgreSQL.
+      type: bool
     last_standby_copy:
       description: When its standby copy was made, in ISO 8601, or empty.
       type: str

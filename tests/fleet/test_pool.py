@@ -179,6 +179,16 @@ def test_a_new_volume_does_not_join_a_kept_snapshot(label: str) -> None:
     assert create_in_pool("shop_uploads")[0].subvolume == data.subvolume
 
 
+def test_later_data_of_a_removed_volume_wait_for_no_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(storage, "SETTINGS_FOLDER", str(tmp_path / "settings"))
+    (folder := tmp_path / "settings/shop").mkdir(parents=True)
+    for name in ("shop_data", "shop_more"):
+        Storage(name).create()
+        (folder / f"{name}.conf").touch()
+    Storage("shop_data").remove()
+    assert [file.name for file in folder.iterdir()] == ["shop_more.conf"]
+
+
 def test_a_kernel_without_btrfs_is_left_without_a_pool(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pool, "_is_there", lambda: False)
     monkeypatch.setattr(pool, "_image", lambda: tmp_path / "pool.img")

@@ -13,7 +13,8 @@ from support.wait import wait
 
 from flotilla.messages.machine_calls import FindDatabases
 from flotilla.messages.machine_requests import MachineRequest
-from flotilla.node import databases, machine_request
+from flotilla.node import machine_request
+from flotilla.node.databases.signatures import find_databases
 
 POSTGRES = ("18/docker/PG_VERSION", "18/docker/global/pg_control")
 UPLOADS = ("2027/01/cat.jpg", "dump.rdb", "PG_VERSION", "app.sqlite")
@@ -45,7 +46,7 @@ def test_a_machine_finds_databases_by_their_files(tmp_path: Path, paths, found) 
 
 def test_a_link_is_not_followed(tmp_path: Path) -> None:
     (fill(tmp_path / "volume", UPLOADS) / "link").symlink_to(fill(tmp_path / "other", POSTGRES))
-    assert databases.find_databases(tmp_path / "volume") == {}
+    assert find_databases(tmp_path / "volume") == {}
 
 
 def write(shop: Shop, services: dict, **ours: dict) -> None:
@@ -60,7 +61,7 @@ def deploy_with(shop: Shop, monkeypatch: pytest.MonkeyPatch, paths, **services: 
 
     def look(letter, call, report):
         if isinstance(call, FindDatabases) and letter == "a":
-            return report.with_result(FindDatabases, dict.fromkeys(call.names, databases.find_databases(folder)))
+            return report.with_result(FindDatabases, dict.fromkeys(call.names, find_databases(folder)))
         return answer(letter, call, report)
 
     monkeypatch.setattr(shop.cluster, "_answer", look)

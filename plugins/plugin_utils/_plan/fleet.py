@@ -136,6 +136,7 @@ API = (
     "network/",
     "volume/",
     "snapshot/",
+    "commits/",
     "promisers/",
 )
 # with playbooks/reboot.yml: its lock, and which machines it has drained

@@ -130,7 +130,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
             key: value
             for key, value in draft.items()
             if (value not in (None, "", [], {}) and value is not False)
-            or key in ("wait_for_ports", "restart_unhealthy")
+            or key in ("wait_for_ports", "restart_unhealthy", "synchronous")
         }
         for draft in drafts.values()
     ]

@@ -70,6 +70,8 @@ def describe(status: VolumeStatus) -> dict[str, Any]:
         "backup_verified": format_iso_time(verified.get(BACKUP, 0)),
         "moving_to": volume.move.target if volume.move else "",
         "standby": standby.host if standby.verdict.is_proved else "",
+        "standby_verdict": standby.verdict.describe(),
+        "loses_no_commit": standby.verdict.is_proved and volume.name in standby.lossless,
         "last_standby_copy": format_iso_time(standby.time),
         "standby_verified": format_iso_time(verified.get(STANDBY, 0)),
         "verifications": {kind: verdict.describe() for kind, verdict in status.verified.items()},

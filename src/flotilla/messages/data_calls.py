@@ -15,6 +15,7 @@ from types import MappingProxyType
 from typing import Any
 
 from ..common.unit.claim import Claim
+from .commit_logs import Server, Survey
 from .machine_requests import COPY_SECONDS, LOOK_SECONDS, QUICK_SECONDS, SLOW_SECONDS, Call
 from .protection import Backup, BackupList, RestorePlan
 from .volumes import Marker, StoredSnapshot, Volume
@@ -291,3 +292,93 @@ class ReadPromise(Call[float]):
     by_fleetd = True
     blocking_faults = ()
     application: str
+
+
+@dataclass(frozen=True)
+class SurveyDatabases(Call[Survey]):
+    """Find the databases in an application's volumes, and say which of them can stream their log."""
+
+    name = "survey-databases"
+    seconds = LOOK_SECONDS
+    empty = Survey()
+    application: str
+    volumes: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class ServeLog(Call[None]):
+    """Join each server's socket to one connection from the machine at ``peer``, for as long as both stay open."""
+
+    name = "serve-log"
+    seconds = 2 * LOOK_SECONDS
+    application: str
+    number: int
+    servers: tuple[Server, ...]
+    peer: str
+    port: int
+    password: str = field(repr=False)
+
+
+@dataclass(frozen=True)
+class ReceiveLog(Call[None]):
+    """Start a receiver for each server of a :class:`ServeLog`, and return when the logs have begun."""
+
+    name = "receive-log"
+    seconds = 2 * LOOK_SECONDS
+    application: str
+    number: int
+    servers: tuple[Server, ...]
+    peer: str
+    port: int
+    password: str = field(repr=False)
+
+
+@dataclass(frozen=True)
+class RequireLog(Call[None]):
+    """Return when commits wait for a log's receivers, also after a restart, and these have all earlier ones."""
+
+    name = "require-log"
+    seconds = SLOW_SECONDS
+    application: str
+    number: int
+    servers: tuple[Server, ...]
+
+
+@dataclass(frozen=True)
+class AwaitLogBreak(Call[bool]):
+    """Return whether the stream of one of these volumes breaks within ``patience`` seconds, as soon as it does."""
+
+    name = "await-log-break"
+    empty = False
+    blocking_faults = ()
+    application: str
+    number: int
+    volumes: tuple[str, ...]
+    patience: int
+
+    @property
+    def seconds(self) -> int:
+        return self.patience + LOOK_SECONDS
+
+
+@dataclass(frozen=True)
+class ReleaseLog(Call[None]):
+    """End the streams of the logs up to a number, and acknowledge the commits that wait for them."""
+
+    name = "release-log"
+    seconds = LOOK_SECONDS
+    blocking_faults = ()
+    application: str
+    number: int
+
+
+@dataclass(frozen=True)
+class MeasureLog(Call[int]):
+    """Say how many bytes of a log have arrived since the newest snapshot. Fail if the pool lacks room for more."""
+
+    name = "measure-log"
+    seconds = LOOK_SECONDS
+    empty = 0
+    blocking_faults = ()
+    application: str
+    number: int

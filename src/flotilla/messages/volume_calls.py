@@ -269,6 +269,7 @@ class PromoteSnapshot(Call[None]):
 
     :ivar generations: that they get, by name
     :ivar ids: of their records, by name
+    :ivar lossless: the volumes for which it fails without the whole log that continues the snapshot
     """
 
     name = "promote"
@@ -279,11 +280,12 @@ class PromoteSnapshot(Call[None]):
     generations: Mapping[str, int]
     ids: Mapping[str, str] = field(default_factory=dict)
     snapshot: str = ""
+    lossless: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
 class DropSnapshots(Call[None]):
-    """Remove all snapshots of an application, and copies that never became volumes."""
+    """Remove all snapshots and logs of an application, and copies that never became volumes."""
 
     name = "drop-snapshots"
     seconds = SLOW_SECONDS

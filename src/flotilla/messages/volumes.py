@@ -221,6 +221,7 @@ class StoredSnapshot:
     :ivar warning: what else the last check has found, for a notice
     :ivar files: how many each volume has in it, by name; they are counted up to a thousand
     :ivar emptied: when each volume has last lost most of its files, if it ever has, in seconds since the epoch
+    :ivar log: the number of the commit log that continues it on the standby machine; 0 if none does
     """
 
     application: str
@@ -238,6 +239,7 @@ class StoredSnapshot:
     warning: str = ""
     files: Mapping[str, int] = field(default_factory=dict)
     emptied: Mapping[str, float] = field(default_factory=dict)
+    log: int = 0
 
     @property
     def key(self) -> tuple[str, str]:
@@ -297,6 +299,7 @@ class StandbyStatus:
     :ivar error: why no new copy is made. The one that is there may still do
     :ivar warning: what makes it worth less, such as a standby in the same zone
     :ivar is_pending: whether a copy, a check or a move is due, for which a client may wait
+    :ivar lossless: the volumes of which a failover would lose no acknowledged commit
     """
 
     host: str = ""
@@ -305,6 +308,7 @@ class StandbyStatus:
     error: str = ""
     warning: str = ""
     is_pending: bool = False
+    lossless: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

@@ -30,7 +30,8 @@ from ..messages.protection import LIVE, SNAPSHOT, Backup, BackupList, SavedVolum
 from ..messages.times import time_text
 from ..messages.verdict import Finding, Verdict
 from ..messages.volumes import covers, outermost
-from . import changed_files, frozen, postgres, restic, volume_tasks
+from . import changed_files, frozen, restic, volume_tasks
+from .databases import postgres
 from .dumps import Contents, copy_archive, escape_glob
 from .programs import output
 from .restic import Listing, Repository

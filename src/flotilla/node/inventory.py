@@ -42,6 +42,7 @@ from . import frozen, pool
 from .foreign_containers import is_foreign
 from .images import images
 from .programs import output, reason, run
+from .received_logs import RECEIVER_LABEL
 from .storage import FOLDER_MARKERS, Storage, inspect_containers
 
 #: Seconds for the sizes of all volumes together.
@@ -191,7 +192,7 @@ def list_unsaved(containers: Iterable[Json], volumes: Iterable[Json], saved: Col
     ``containers`` and ``volumes`` are as the engine describes them.
     """
     named, users = {one["Mountpoint"]: one["Name"] for one in volumes}, dict[str, str]()
-    for known in containers:
+    for known in (one for one in containers if RECEIVER_LABEL not in (one["Config"].get("Labels") or {})):
         for mount in (one for one in known["Mounts"] if one["RW"]):
             place = mount["Source"]
             if place in named or (mount["Type"] == "bind" and not re.fullmatch(SYSTEM_FOLDERS, place)):

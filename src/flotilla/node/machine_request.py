@@ -30,7 +30,7 @@ from ..messages.errors import CtlError
 from ..messages.machine_requests import Call, Image, MachineReport, MachineRequest
 from ..messages.volumes import UNRECORDED, is_folder
 from . import supervisor
-from .databases import find_databases
+from .databases.signatures import find_databases
 from .foreign_containers import describe_foreign
 from .images import images, pull, put_index_first
 from .programs import output, run
@@ -224,6 +224,13 @@ DATA_FUNCTIONS: Mapping[type[Call[Any]], str] = {
     data.StageVolumes: "staging.stage_volumes",
     data.InstallVolumes: "staging.install_volumes",
     data.DiscardStaged: "staging.discard_staged",
+    data.SurveyDatabases: "log_tasks.survey",
+    data.ServeLog: "log_tasks.serve",
+    data.RequireLog: "log_tasks.require",
+    data.AwaitLogBreak: "log_tasks.await_break",
+    data.ReleaseLog: "log_tasks.release",
+    data.ReceiveLog: "received_logs.receive",
+    data.MeasureLog: "received_logs.measure",
 }
 
 

@@ -30,7 +30,7 @@ from typing import Any
 from ..messages import volume_calls as calls
 from ..messages.errors import CtlError
 from ..messages.volumes import Marker, Volume, format_aside_label, is_folder, size_text
-from . import direct_link, pool, volume_tasks
+from . import direct_link, pool, received_logs, volume_tasks
 from .programs import mesh_address, output, reason, run
 from .storage import Storage, StorageWithoutEngine
 from .supervisor import has_engine_fault
@@ -170,6 +170,7 @@ def _prune(call: calls.SendSnapshot | calls.ReceiveSnapshot, spare_newest: bool 
     for name in gone:
         pool.delete(pool.snapshot_path(application, name))
     if not call.final:
+        received_logs.prune(application, [call.content.log])
         pool.reclaim()
     return [name for name in found if name not in gone]
 
@@ -302,6 +303,7 @@ def promote(call: calls.PromoteSnapshot) -> None:
         storages = [Storage(name) for name in call.generations if name in folders]
         for storage in storages:
             _require_older(storage, call)
+        received_logs.stop(call.application)
         for storage in storages:
             # an earlier leader may have got this far, with another snapshot
             if storage.subvolume == live:
@@ -309,6 +311,7 @@ def promote(call: calls.PromoteSnapshot) -> None:
             storage.set_aside(label, call.application)
         pool.delete(live)
         output("btrfs", "--quiet", "subvolume", "snapshot", str(snapshot.path), str(live))
+        received_logs.add_to_copy(snapshot, live, call.lossless)
         for other in {*live.iterdir()} - {live / folders[one.name] for one in storages}:
             shutil.rmtree(other)
         for storage in storages:
@@ -320,6 +323,7 @@ def promote(call: calls.PromoteSnapshot) -> None:
 def drop_snapshots(call: calls.DropSnapshots) -> None:
     if (pool.POOL / call.application).exists() or pool.UNIT.exists():
         with _alone(call.application, create=False):
+            received_logs.remove(call.application)
             for name in pool.snapshots(call.application):
                 pool.delete(pool.snapshot_path(call.application, name))
             pool.delete(pool.folder_of(call.application) / _INCOMING)

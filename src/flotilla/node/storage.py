@@ -26,6 +26,7 @@ from typing import Any
 from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..common.unit.records import SYSTEM_FOLDERS
+from ..messages.commit_logs import SETTINGS_FOLDER
 from ..messages.errors import CtlError
 from ..messages.volumes import (
     ASIDE,
@@ -312,6 +313,8 @@ class Storage:
         _entry_file(self.name).unlink(missing_ok=True)
         release(self.name)
         if not is_folder(self.name):
+            for settings in Path(SETTINGS_FOLDER).glob(f"*/{self.name}.conf"):  # later data must not wait for its log
+                settings.unlink(missing_ok=True)
             Path(UNRECORDED, self.name).unlink(missing_ok=True)
         self.path = None
 

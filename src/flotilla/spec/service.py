@@ -244,10 +244,16 @@ class Service:
     )
     standby: str = key(
         "Interval, such as V(1m) or V(30s), at which all volumes of the application are copied to another machine. When"
-        " their machine dies, their services start there, and lose what was written since. They are stopped while their"
-        " machine is cut off. The volumes are then on btrfs, where a database commits more slowly.",
+        " their machine dies, their services start there, and lose what was written since, except for the commits of"
+        " PostgreSQL. They are stopped while their machine is cut off. The volumes are then on btrfs, where a database"
+        " commits more slowly.",
         default="",
         guard=True,
+    )
+    synchronous: bool = key(
+        "Whether the commits of PostgreSQL wait for the standby machine, so that a failover loses none. V(false) at one"
+        " service with a volume holds for its whole application.",
+        default=True,
     )
     before_move: str = key(
         "A shell command that runs in the container shortly before it is stopped for a move of its volumes, such as"

@@ -14,7 +14,7 @@
 * ``application/``: a history. ``release/``: a release with its rollback. ``file/``: encrypted files.
   ``removed/``: the history that ``down`` has left.
 * ``volume/``: where data are. ``found/``: data without such a record. ``snapshot/``: snapshots and standby copies.
-  ``protection/``: an application's backups and verifications.
+  ``protection/``: an application's backups and verifications. ``commits/``: the log that its databases stream.
 * ``promisers/``: the standby machines on whose promises a machine's units run on without etcd.
 * ``removed/``: the history of an application after ``down``. Its releases keep their keys.
 * ``access``: hashes of access keys, grants and limits. ``cluster``: the id by which backups know their cluster.
@@ -86,6 +86,9 @@ class Keys:
 
     def protection(self, application: str) -> str:
         return f"{self.prefix}protection/{application}"
+
+    def commit_log(self, application: str) -> str:
+        return f"{self.prefix}commits/{application}"
 
     def found(self, machine: str, name: str) -> str:
         return f"{self.prefix}found/{machine}/{name}"

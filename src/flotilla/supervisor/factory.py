@@ -21,7 +21,7 @@ from ..runtime.docker_api import is_podman
 from ..spec import engines
 from ..spec.container import ContainerConfig, Mount, merge_configs
 from ..spec.replica import OneOff, ReplicaSpec
-from . import anonymous_volumes, host, resolve, volume_parts
+from . import anonymous_volumes, host, resolve, standby_mount, volume_parts
 from .containers import FEW, Containers
 from .create_request import Json, build_endpoint, build_request, changes_health_check, inherit_health_check
 from .culprits import Culprits
@@ -169,7 +169,8 @@ class Factory:
         spec = wanted.spec
         found = [await self.containers.refresh(one.id) for one in self.containers.list_of(wanted.unit)]
         own = sorted(filter(None, found), key=lambda one: len(one.name))
-        kept = next((one for one in own if wanted.is_met_by(one) and self.network.can_rejoin(one)), None)
+        fitting = [one for one in own if wanted.is_met_by(one) and self.network.can_rejoin(one)]
+        kept = next((one for one in fitting if not standby_mount.is_needed_by(one)), None)
         if kept is None or spec.is_job:
             image = await self._images.provide(spec)  # without it the old container is still of use
             if spec.is_job or not any(map(anonymous_volumes.has_content, own)):
@@ -225,7 +226,7 @@ class Factory:
 
     async def _build_body(self, spec: ReplicaSpec, image: str, unit: str) -> Json:
         async with self._volumes.place(spec, image) if self._volumes else contextlib.nullcontext():
-            mounts = await self._provide_mounts(spec)
+            mounts = [*await self._provide_mounts(spec), *standby_mount.provide(spec.application, unit)]
         if any(one.volume and one.file for one in spec.project_files):
             mounts = volume_parts.name_file_volumes(spec, mounts, await self.engine.identify())
         own = await asyncio.to_thread(resolve.apply_client_settings, spec.config)

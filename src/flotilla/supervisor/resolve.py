@@ -18,6 +18,7 @@ from ..common.journal import UNIT_FIELD
 from ..common.layout import REPLICA_DEFAULTS, RUNTIME, installed
 from ..common.unit.name import expand, instance_of
 from ..common.unit.records import FILES
+from ..messages.commit_logs import SETTINGS_FOLDER
 from ..runtime.docker_api import is_podman
 from ..spec.container import ContainerConfig, Mount, map_texts
 from ..spec.replica import SECRET_PREFIX, ReplicaSpec, reveal_secrets
@@ -132,8 +133,8 @@ def choose_logging(config: ContainerConfig, name: str, unit: str) -> ContainerCo
 
 
 def relabel(mount: Mount) -> Mount:
-    """Return a mount so that SELinux, where it is on, lets the container use what we give it from /run."""
-    is_needed = mount.source.startswith(_OURS) and os.path.exists(SELINUX)
+    """Return a mount so that SELinux, where it is on, lets the container use the folders that we give it."""
+    is_needed = mount.source.startswith((*_OURS, f"{SETTINGS_FOLDER}/")) and os.path.exists(SELINUX)
     return replace(mount, flags=(*mount.flags, "z")) if is_needed else mount
 
 

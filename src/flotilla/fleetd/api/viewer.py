@@ -179,7 +179,10 @@ RESOURCES: dict[str, Filter | None] = {
             verified=_each(_record("finding time", evidence=_hide)),
             volume=_VOLUME,
             standby=_record(
-                "host time is_pending", verdict=_record("finding time", evidence=_hide), error=_hide, warning=_hide
+                "host time is_pending lossless",
+                verdict=_record("finding time", evidence=_hide),
+                error=_hide,
+                warning=_hide,
             ),
             problems=lambda texts: [*map(_hide, texts[:1])],
         )

@@ -35,6 +35,7 @@ from ...messages.volume_calls import (
 )
 from ...messages.volumes import Marker, MoveKind, MovePhase, MoveState, StoredSnapshot, Volume, covers, outermost
 from ..leader.conflicts import awaits_backup
+from .log_records import list_lossless
 from .migrations import list_undone
 from .users import Protected, Users
 from .volume_store import aborted, moved, write_records
@@ -127,21 +128,28 @@ class Move:
         copy = self._worker.snapshot(self._target, own.application)
         if not copy.can_replace(own.volumes):
             raise WorkError("its standby copy has other volumes")
-        await self._do(self._target, replace(self._promotion(own), snapshot=copy.name))
+        lossless = list_lossless(replace(own, copy=copy), Users(records), records)
+        key = records.keys.commit_log(own.application)
+        log_revision = records.mod(key)
+        await self._do(self._target, replace(self._promotion(own), snapshot=copy.name, lossless=lossless))
         loss = (
             f"has started on {records.host_name(self._target)} with its standby copy of {time_text(copy.time)};"
             f" what it has written on {records.host_name(self._source)} since is kept there, as VOLUME.aside-*"
         )
+        kept = f"has started on {records.host_name(self._target)} with every acknowledged commit"
         await self._watching(self._until_stopped())
         await self._watching(self._worker.await_fence(self._source, [own.application]))
         self._check_group()
         is_absent = [e.if_create(records.keys.presence(self._source), 0)] * self._is_failover
         undone = list_undone(records, own.application, copy.migrations)
-        await self._write(
-            lambda group: [replace(one, undone=undone) for one in moved(group, time.time(), loss)],
-            remove=True,
-            guards=is_absent,
-        )
+
+        def take_over(group: list[Volume]) -> list[Volume]:
+            # The leader is the record's only writer, and its writes compare the volumes' records, which this replaces.
+            whole = lossless if self._leader.records.mod(key) == log_revision else ()
+            arrived = moved(group, time.time(), loss)
+            return [replace(one, undone=undone, loss=kept if one.name in whole else loss) for one in arrived]
+
+        await self._write(take_over, remove=True, guards=is_absent)
 
     def _protected(self) -> Protected:
         group = self._group()

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from ...common.unit.faults import DISK, KINDS, MEMORY, NETWORK, SYSTEMD
@@ -132,7 +132,9 @@ def needless(users: Users, records: ClusterRecords) -> Iterator[StoredSnapshot]:
 class Standbys:
     """Each method is a piece of the leader's work, which looks at the registry anew. They raise EtcdError."""
 
-    def __init__(self, worker: Worker, readiness: Readiness) -> None:
+    def __init__(self, worker: Worker, readiness: Readiness, outgrown: Mapping[str, str]) -> None:
+        """:param outgrown: by application, the name of a copy that is to be replaced early"""
+        self._outgrown = outgrown
         self._worker, self._leader, self._readiness = worker, worker.leader, readiness
         self._chosen_at: dict[str, float] = {}
         """When the standby machine of each application was last chosen, in seconds since the epoch."""
@@ -155,7 +157,7 @@ class Standbys:
         # one that is ahead was made by an earlier leader's clock
         if copy is None or copy.time > time.time() or is_outdated(own, copy, records):
             return 0.0
-        if is_displaced(own, users, records):
+        if is_displaced(own, users, records) or self._outgrown.get(name) == copy.name:
             return 0.0
         due = copy.time + own.seconds - min(1.5 * self._took.get(name, 0.0), own.seconds / 2)
         retry = self._chosen_at.get(name, 0.0) + PATIENCE

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from urllib.parse import urlsplit
 
+from ...messages.commit_logs import LogPhase
 from ...messages.times import time_text
 from ...messages.verdict import Finding, Verdict
 from ...messages.volumes import STANDBY, UNCHECKED, StandbyStatus, StoredSnapshot
@@ -21,6 +22,8 @@ from ..leader.host import counted
 from ..leader.notices import LATER, SOON, Notice
 from ..leader.records import ClusterRecords
 from ..leader.verifications import judge_verification
+from .log_records import describe_situation, get_log, list_lossless
+from .log_rule import continues, is_on_its_way
 from .migrations import find_settled_release
 from .users import Protected, Users
 
@@ -112,6 +115,27 @@ def _find_doubt(own: Protected, copy: StoredSnapshot, records: ClusterRecords) -
     return judge_quorum(records, own.machine)
 
 
+def _list_log_warnings(own: Protected, users: Users, records: ClusterRecords) -> list[str]:
+    """Return why a failover would lose commits of a database that could stream, each with what is known of the fix."""
+    log, situation = get_log(records, own.application), describe_situation(own.application, users, records)
+    if not (situation.is_wanted and situation.is_subject_of(log)):
+        return []
+    has_failed = log.volumes and log.reason and not is_on_its_way(log, situation)
+    failure = f"a failover loses the last commits in {', '.join(log.volumes)} until a new log begins, as {log.reason}"
+    return [*log.warnings, failure] if has_failed else list(log.warnings)
+
+
+def _describe_commits(own: Protected, users: Users, records: ClusterRecords) -> Iterator[str]:
+    """Yield what a failover would keep beyond the snapshot, and what it would not."""
+    if lossless := list_lossless(own, users, records):
+        yield f"it has every acknowledged commit of {', '.join(lossless)}"
+        if others := [one.name for one in own.volumes if one.name not in lossless]:
+            yield f"{', '.join(others)} would go back to that copy"
+    if describe_situation(own.application, users, records).is_subject_of(log := get_log(records, own.application)):
+        yield from log.notes
+    yield from _list_log_warnings(own, users, records)
+
+
 def judge_standby(own: Protected, users: Users, records: ClusterRecords) -> Verdict:
     """Return whether a failover would work now. The verdict's time is that of the copy."""
     if own.error or (copy := own.copy) is None:
@@ -121,7 +145,8 @@ def judge_standby(own: Protected, users: Users, records: ClusterRecords) -> Verd
         return Verdict(Finding.FAILED, failure, copy.time)
     if doubt := _find_doubt(own, copy, records):
         return Verdict(Finding.UNKNOWN, doubt, copy.time)
-    return Verdict(Finding.PROVED, f"{records.host_name(copy.machine)} has a copy, and has passed its check", copy.time)
+    evidence = f"{records.host_name(copy.machine)} has a copy, and has passed its check"
+    return Verdict(Finding.PROVED, "; ".join([evidence, *_describe_commits(own, users, records)]), copy.time)
 
 
 def judge_standbys(records: ClusterRecords) -> dict[str, Verdict]:
@@ -142,7 +167,10 @@ def permits_failover(own: Protected, users: Users, records: ClusterRecords) -> b
 
 
 def is_outdated(own: Protected, copy: StoredSnapshot, records: ClusterRecords) -> bool:
-    """Whether a new copy is due at once, as this one is late, lacks a volume, or is from before the last release."""
+    """Whether a new copy is due at once, as this one is late, lacks a volume, or is from before a release or a log."""
+    log = get_log(records, own.application)
+    if log.phase is LogPhase.RECEIVING and not continues(log, copy):
+        return True
     is_of_release = find_settled_release(records, own.application) in ("", copy.release)
     return copy.late or not (copy.is_of(own.volumes) and is_of_release)
 
@@ -161,8 +189,11 @@ def describe_standby(own: Protected, users: Users, records: ClusterRecords) -> S
     if copy is None:
         return StandbyStatus(verdict=verdict, error=error, is_pending=True)
     is_due = is_outdated(own, copy, records) or is_displaced(own, users, records)
-    is_pending = is_moving or is_due or copy.obstacle == UNCHECKED
-    return StandbyStatus(records.host_name(copy.machine), copy.time, verdict, error, copy.warning, is_pending)
+    awaits_log = is_on_its_way(get_log(records, own.application), describe_situation(own.application, users, records))
+    is_pending = is_moving or is_due or awaits_log or copy.obstacle == UNCHECKED
+    warning = "; ".join(filter(None, [copy.warning, *_list_log_warnings(own, users, records)]))
+    host, lossless = records.host_name(copy.machine), list_lossless(own, users, records)
+    return StandbyStatus(host, copy.time, verdict, error, warning, is_pending, lossless)
 
 
 def list_standby_notices(records: ClusterRecords) -> Iterator[Notice]:

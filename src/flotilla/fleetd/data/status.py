@@ -63,6 +63,8 @@ def _describe_risk(status: VolumeStatus) -> str:
         return "nothing"
     if status.kind == STANDBY:
         return "this copy"
+    if standby.verdict.is_proved and status.volume.name in standby.lossless:
+        return f"no commit (standby on {standby.host})"
     if standby.verdict.is_proved:
         return f"changes since {time_text(standby.time)} (standby on {standby.host})"
     if standby.time > status.backup and not status.verified.get(STANDBY, Verdict()).has_failed:

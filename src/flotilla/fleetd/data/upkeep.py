@@ -25,6 +25,7 @@ from ...messages.volumes import STANDBY_RETRY, UNCHECKED, VOLUME_NAME, Marker, V
 from ...runtime.tasks import cancel_and_wait
 from ..leader.conflicts import Activity, judge
 from ..leader.loop import LeaderLoop
+from .commit_logs import CommitLogs
 from .inventory import list_global_data
 from .kept_copies import is_snapshot
 from .moves import Move
@@ -53,7 +54,8 @@ class VolumeUpkeep:
         self._leader, self._etcd, self._ask = leader, client, ask
         self._worker = Worker(leader, client, ask)
         self._readiness = Readiness(self._worker)
-        self._standbys = Standbys(self._worker, self._readiness)
+        self._logs = CommitLogs(self._worker)
+        self._standbys = Standbys(self._worker, self._readiness, self._logs.outgrown)
         self._inventories: dict[str, set[object]] = {}
         """By machine, what the records said of it when it last told what it has."""
         self._next_look = math.inf
@@ -104,11 +106,14 @@ class VolumeUpkeep:
         """Yield each piece of work: what it is about, its name, the seconds until it may be repeated, and itself."""
         records = self._leader.records
         is_new = any(not one.used and not records.is_gone(one.machine) for one in records.volumes.values())
-        has_standby = bool(records.snapshots) or any(one.needs.standby for one in records.units.values())
+        has_standby = bool(records.snapshots or records.commit_logs) or any(
+            one.needs.standby for one in records.units.values()
+        )
         has_old_copy = any(one.kept_until for one in records.volumes.values())
         users, self._next_look = Users(records) if is_new or has_standby or has_old_copy else None, math.inf
         if users and has_standby:
             yield from self._standby_work(users)
+            yield from self._logs.list_work(users)
         yield from self._list_written_work()
         yield from self._list_inventory_work()
         for key, volume in list(records.volumes.items()):

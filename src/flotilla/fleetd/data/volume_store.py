@@ -56,7 +56,7 @@ AT_ONCE = 32
 Ask = Callable[[str, MachineRequest], Awaitable[MachineReport]]
 _KINDS = (
     *("unit", "target", "assign", "state", "presence", "metadata"),
-    *("drain", "application", "protection", "volume", "found", "snapshot", "promisers"),
+    *("drain", "application", "protection", "volume", "found", "snapshot", "commits", "promisers"),
 )
 
 

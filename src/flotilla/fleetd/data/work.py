@@ -34,6 +34,8 @@ from ..leader.loop import LeaderLoop
 from ..leader.promises import RETRY_SECONDS, explain_silence, list_promisers, list_written_off
 from ..leader.records import ClusterRecords
 from .kept_copies import Keeping, date_emptyings, plan_for_emptied
+from .log_records import ended, get_log, write_log
+from .log_rule import name_log
 from .migrations import find_settled_release, list_applied
 from .users import Protected
 from .volume_store import Ask, record_volumes, write_records
@@ -148,18 +150,18 @@ class Worker:
         """Forget a machine's promisers for these applications, if it and they count as switched off."""
         leader, key = self.leader, self.leader.keys.promisers(machine)
 
-        async def write(records: ClusterRecords, ended: Collection[Promiser]) -> int:
+        async def write(records: ClusterRecords, over: Collection[Promiser]) -> int:
             named = records.promisers[machine]
-            left = replace(named, by_unit={unit: own for unit, own in named.by_unit.items() if own not in ended})
-            absent = (records.keys.presence(other) for other in {machine, *(promiser.machine for promiser in ended)})
+            left = replace(named, by_unit={unit: own for unit, own in named.by_unit.items() if own not in over})
+            absent = (records.keys.presence(other) for other in {machine, *(promiser.machine for promiser in over)})
             guards = [leader.guard, e.if_mod(key, records.mod(key)), *(e.if_mod(presence, 0) for presence in absent)]
             result = await self.etcd.txn(guards, [e.op_put(key, encode_record(left))])
             return result.revision if result.succeeded else 0
 
-        while ended := list_written_off(
+        while over := list_written_off(
             leader.records, machine, list_promisers(leader.records, machine, applications=applications)
         ):
-            await leader.await_write(write(leader.records, ended))
+            await leader.await_write(write(leader.records, over))
 
     def require_promisers(self, machine: str, applications: Collection[str]) -> None:
         """Raise WorkError if nobody can say whether a missing machine still runs these applications."""
@@ -279,7 +281,11 @@ class Worker:
         # a port for each application, from the end at which machines hand out least
         port = REPLICA_PORTS[1] - sorted({one.application for one in stored.values()}).index(name)
         snapshot, password = f"{number:010d}-{secrets.token_hex(4)}", secrets.token_hex(16)
+        # the copy on another machine is going to lack the commits that are made while it is on its way
+        while (streamed := get_log(self.leader.records, name)).is_open and streamed.machine != target:
+            await write_log(self.leader, self.etcd, name, ended(streamed, "its standby copy goes to another machine"))
         content = describe_snapshot(self.leader.records, own, snapshot, time.time())
+        content = replace(content, log=0 if then else name_log(streamed, content, target))
         there, here = await self.address(target), await self.address(own.machine)
         send = SendSnapshot(content, generations(own.volumes), there, port, password, keep, then.token if then else "")
         receive = ReceiveSnapshot(content, here, port, password, keep, final=then is not None)

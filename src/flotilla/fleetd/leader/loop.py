@@ -39,7 +39,7 @@ log = logging.getLogger(__name__)
 
 #: Kinds of keys whose change needs no new plan.
 NOT_FOR_PLACEMENT = (
-    *("announce", "ask", "answer", "notices", "away", "application", "release", "removed"),
+    *("announce", "ask", "answer", "notices", "away", "application", "release", "removed", "commits"),
     *("peer", "endpoints", "requests", "network", "snapshot", "cut", "job", "protection", "found", "access"),
 )
 

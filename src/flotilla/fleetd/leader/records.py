@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from ... import etcd as e
+from ...messages.commit_logs import CommitLog
 from ...messages.protection import RESTORE, Protection
 from ...messages.releases import Application
 from ...messages.volumes import StoredSnapshot, Volume
@@ -41,6 +42,7 @@ log = logging.getLogger(__name__)
 
 #: The records of an operator's drain: one that keeps volumes on the machine, as for a reboot, and one that moves them.
 KEEPING_DRAIN, MOVING_DRAIN = "{}", '{"volumes":"move"}'
+_PLAIN_RECORDS: Mapping[str, type] = {"promisers": Promisers, "job": JobRecord, "commits": CommitLog}
 
 
 class ClusterRecords:
@@ -72,6 +74,7 @@ class ClusterRecords:
         """Whether each one has answered the leader, by its URL."""
         self.volumes: dict[tuple[str, str], Volume] = {}
         self.snapshots: dict[tuple[str, str], StoredSnapshot] = {}
+        self.commit_logs: dict[str, CommitLog] = {}
         self.promisers: dict[str, Promisers] = {}
         self.cuts: dict[tuple[str, str], str] = {}
         """When a machine has stopped a job in the middle of a run, as text."""
@@ -97,6 +100,7 @@ class ClusterRecords:
             "found": self.found,
             "volume": self.volumes,
             "snapshot": self.snapshots,
+            "commits": self.commit_logs,
             "promisers": self.promisers,
             "cut": self.cuts,
             "job": self.jobs,
@@ -232,10 +236,10 @@ def _decode(kind: str, machine: str, name: str, kv: e.KV) -> object:
         return decode_volume(kv.key, machine, name, kv.value)
     if kind in ("application", "snapshot", "protection"):
         return _decode_of_application(kind, machine, name, kv)
-    if kind == "promisers":
-        return decode_record(Promisers, kv.key, kv.value)
-    if kind in ("notices", "job"):
-        return decode_places(kv.key, kv.value) if kind == "notices" else decode_record(JobRecord, kv.key, kv.value)
+    if kind in _PLAIN_RECORDS:
+        return decode_record(_PLAIN_RECORDS[kind], kv.key, kv.value)
+    if kind == "notices":
+        return decode_places(kv.key, kv.value)
     return kv.value.decode("utf-8", "replace")
 
 

@@ -149,7 +149,7 @@ class ReleaseStore:
 
     async def read_records(self) -> ClusterRecords:
         """Return all that people are shown of the cluster."""
-        kinds = ("assign", "member", "volume", "snapshot", "protection", "job", "cut", "found")
+        kinds = ("assign", "member", "volume", "snapshot", "commits", "protection", "job", "cut", "found")
         return ClusterRecords(self.keys, (await self._read(*kinds))[0])
 
     async def read_networks(self) -> dict[str, ApplicationNetwork]:

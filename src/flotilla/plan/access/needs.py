@@ -236,9 +236,9 @@ RULES: Mapping[type, Mapping[str, Rule]] = {
     Service: {
         **_allow(
             "replicas is_global announce endpoint_mode internal etcd files schedule time_limit secret_environment"
-            " external_volumes dump standby before_move health constraints resources after once parallel update_order"
-            " concurrent_volumes overwrite_files pull restart_unhealthy restart start_timeout drain_timeout"
-            " stop_timeout wait_for_ports monitor namespaces project_files retries"
+            " external_volumes dump standby synchronous before_move health constraints resources after once parallel"
+            " update_order concurrent_volumes overwrite_files pull restart_unhealthy restart start_timeout"
+            " drain_timeout stop_timeout wait_for_ports monitor namespaces project_files retries"
         ),
         **_allow("required_paths image_volumes"),
         # these are judged as part of Service.config

@@ -180,6 +180,7 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> Se
     marks += [("Job", "true")] if service.ends else []
     marks += _retries(runs)
     marks += [("Needs", " ".join(needed))] if needed else []
+    marks += [] if service.synchronous else [("Synchronous", "false")]
     marks += [("BeforeMove", json.dumps(service.before_move))] if service.before_move else []
     marks += [("File", path) for path in spec.cluster_files]  # fleetd brings a machine the files that a unit names
     kind = [

@@ -1,0 +1,141 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Adds the segments that ``pg_receivewal`` has written to a copy of a data directory. Raises CtlError and OSError.
+
+The copy then looks as after a power cut at the receiver's last byte, and the service recovers it by itself, with its
+own settings and libraries. Containers have written all these files, so no link among them is followed.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import stat
+import struct
+from pathlib import Path
+from typing import BinaryIO, NamedTuple
+
+from ...messages.errors import CtlError
+
+_SEGMENT = re.compile(r"([0-9A-F]{8})([0-9A-F]{8})([0-9A-F]{8})(\.partial)?")
+# The beginnings of ControlFileData (pg_control.h) and of XLogLongPageHeaderData (xlog_internal.h).
+_CONTROL, _FIRST_PAGE = struct.Struct("=Q32xQ"), struct.Struct("=24xQII")
+_SECTOR = 512
+
+
+class Segment(NamedTuple):
+    """A file of the log. ``pg_receivewal`` gives it its full size before it writes to it."""
+
+    path: Path
+    start: int
+    size: int
+
+    @property
+    def end(self) -> int:
+        return self.start + self.size
+
+
+def _open(path: Path) -> BinaryIO:
+    if path.resolve() != path or not stat.S_ISREG(path.lstat().st_mode):
+        raise CtlError(f"{path} is no plain file")
+    return path.open("rb")
+
+
+def _read_control(data: Path) -> tuple[int, int]:
+    """Return the id of a data directory's database system, and the position from which it would recover."""
+    with _open(data / "global/pg_control") as file:
+        system, redo = _CONTROL.unpack(file.read(_CONTROL.size).ljust(_CONTROL.size, b"\0"))
+    return system, redo
+
+
+def list_segments(log: Path) -> list[Segment]:
+    """Return the segments in a folder, in their order. A last one that is still being made is left out."""
+    named = [(path, match) for path in sorted(log.iterdir()) if (match := _SEGMENT.fullmatch(path.name))]
+    sizes = [path.lstat().st_size for path, _match in named]
+    size = max(sizes, default=0)
+    return [
+        Segment(path, (int(match[2], 16) << 32) + int(match[3], 16) * size, size)
+        for (path, match), own in zip(named, sizes, strict=True)
+        if own == size
+    ]
+
+
+def find_start(log: Path) -> int | None:
+    """Return the position at which a new log begins; None while nothing has arrived."""
+    for segment in list_segments(log)[:1]:
+        with _open(segment.path) as file:
+            if any(file.read(_FIRST_PAGE.size)):
+                return segment.start
+    return None
+
+
+def trim(log: Path, data: Path) -> None:
+    """Remove the segments that a data directory has no use for."""
+    _system, redo = _read_control(data)
+    for segment in list_segments(log)[:-1]:
+        if segment.end <= redo:
+            segment.path.unlink()
+
+
+def _require_all(segments: list[Segment], start: int, redo: int) -> None:
+    """PostgreSQL would take a missing segment for the end of the log, and open with old data."""
+    if not segments:
+        raise CtlError("its log has no segment")
+    position = max(start, redo)
+    for segment in (one for one in segments if one.end > position):
+        if segment.start > position:
+            raise CtlError(f"its log lacks the segment before {segment.path.name}")
+        position = segment.end
+
+
+def _is_part(received: bytes, own: bytes) -> bool:
+    """Whether a page has nothing but what another one has. After a power cut any of its sectors may lack its end."""
+    sectors = range(0, len(received), _SECTOR)
+    return all(own.startswith(received[offset : offset + _SECTOR].rstrip(b"\0"), offset) for offset in sectors)
+
+
+def _join(own: bytes, received: bytes, page_size: int) -> bytes:
+    """Return a segment with all that a snapshot or the receiver has of it. Either may be ahead.
+
+    The receiver has zeros after its last byte. The snapshot may have anything there, as segments are used again.
+    """
+    own, offsets = own.ljust(len(received), b"\0"), range(0, len(received), page_size)
+    pages = ((own[offset : offset + page_size], received[offset : offset + page_size]) for offset in offsets)
+    return b"".join(old if _is_part(new, old) else new for old, new in pages)
+
+
+def _add_segment(segment: Segment, folder: Path, system: int) -> None:
+    place, draft, owner = folder / segment.path.stem, folder / "xlogtemp.flotilla", folder.stat()
+    draft.unlink(missing_ok=True)
+    with _open(segment.path) as received, draft.open("xb") as new:
+        its_system, _size, page_size = _FIRST_PAGE.unpack(os.pread(received.fileno(), _FIRST_PAGE.size, 0))
+        if its_system not in (0, system):
+            raise CtlError("its log is of another database than its snapshot")
+        if not segment.path.suffix:
+            shutil.copyfileobj(received, new)
+        elif not page_size:  # nothing of it has arrived
+            draft.unlink()
+            return
+        elif os.path.lexists(place):
+            with _open(place) as own:
+                new.write(_join(own.read(segment.size), received.read(), page_size))
+        else:
+            new.write(received.read())
+        os.fchown(new.fileno(), owner.st_uid, owner.st_gid)
+        os.fchmod(new.fileno(), owner.st_mode & 0o660)
+    draft.rename(place)
+
+
+def add_log(log: Path, start: int, data: Path) -> None:
+    """Give a data directory all of a log that was being received when it was copied. Neither may be in use.
+
+    :param start: what :func:`find_start` has returned
+    """
+    (system, redo), segments, folder = _read_control(data), list_segments(log), data / "pg_wal"
+    if folder.resolve() != folder:
+        raise CtlError(f"{folder} is a link")
+    _require_all(segments, start, redo)
+    for segment in (one for one in segments if one.end > redo):
+        _add_segment(segment, folder, system)

@@ -1,0 +1,295 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The logs that a standby machine receives of an application's databases. All functions raise CtlError and OSError.
+
+``POOL/APPLICATION/log-NUMBER/VOLUME/`` has one run of one receiver, and so one timeline without a gap. The file
+``VOLUME.json`` beside it says where it begins. A snapshot names the log that continues it, and these two give any
+moment up to the log's end. No timeline of another run can be mistaken for it, whatever its number.
+
+The receiver is a container without a network, whose only socket leads to its database.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import shutil
+import socket
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, TypeVar
+
+from ..common import codec
+from ..common.layout import RUNTIME
+from ..common.unit.name import APPLICATION_NAME
+from ..messages import data_calls as calls
+from ..messages.commit_logs import Server
+from ..messages.errors import CtlError
+from ..messages.image_names import kept_name
+from ..messages.volumes import VOLUME_NAME, is_folder
+from . import pool, relays
+from .databases import postgres_servers, postgres_wal
+from .images import images
+from .programs import mesh_address, output, reason, run
+from .storage import digest
+
+T = TypeVar("T")
+
+STATE = Path(RUNTIME, "commit-logs")
+#: Seconds for which each end waits for the other to begin, and of silence after which a stream counts as broken.
+PATIENCE, SILENCE = 30, 4
+#: Has the application of a receiver's container.
+RECEIVER_LABEL = "flotilla.receiver"
+_LOG = "log-"
+
+
+@dataclass(frozen=True)
+class _Origin:
+    """Where a log's database is in its volume, and the position at which the log begins."""
+
+    folder: str
+    start: int
+
+
+def check_name(application: str) -> str:
+    if not APPLICATION_NAME.fullmatch(application):
+        raise CtlError(f"{application!r} is not the name of an application")
+    return application
+
+
+def _locate_state(application: str) -> Path:
+    STATE.mkdir(mode=0o700, parents=True, exist_ok=True)
+    (folder := STATE / digest(application)).mkdir(exist_ok=True)
+    return folder
+
+
+def locked(application: str) -> contextlib.AbstractContextManager[None]:
+    """Keep others waiting who start or stop an application's relays on this machine."""
+    return pool.lock(_locate_state(application))
+
+
+def locate_relay(application: str, number: int, volume: str) -> Path:
+    return _locate_state(application) / f"{number}.{digest(volume)}.relay"
+
+
+def list_relays(application: str, last: float = float("inf")) -> list[Path]:
+    """Return the files of an application's relays on this machine, of logs up to a number."""
+    return [file for file in _locate_state(application).glob("*.relay") if int(file.name.split(".")[0]) <= last]
+
+
+def _locate(application: str, number: int) -> Path:
+    return pool.folder_of(application) / f"{_LOG}{number}"
+
+
+def send_text(connection: socket.socket, text: str) -> None:
+    connection.sendall(len(text.encode()).to_bytes(2, "big") + text.encode())
+
+
+def _receive_text(connection: socket.socket) -> str:
+    """It reads no byte beyond the text."""
+    with connection.makefile("rb", buffering=0) as stream:
+
+        def read(count: int) -> bytes:
+            data = b""
+            while len(data) < count:
+                if not (part := stream.read(count - len(data))):
+                    raise CtlError("the database's machine has ended the connection")
+                data += part
+            return data
+
+        return read(int.from_bytes(read(2), "big")).decode()
+
+
+def _connect(call: calls.ReceiveLog) -> socket.socket:
+    end = time.monotonic() + PATIENCE
+    while True:
+        try:
+            return socket.create_connection((call.peer, call.port), PATIENCE, (mesh_address(), 0))
+        except ConnectionRefusedError:  # it has got its call at the same time
+            if time.monotonic() > end:
+                raise
+            time.sleep(0.05)
+
+
+def _build_container(
+    call: calls.ReceiveLog, server: Server, log: Path, sockets: Path, login: Iterable[str]
+) -> list[str]:
+    """Return the command that runs a receiver. Its container outlives that process."""
+    if not (image := next((name for name in (server.image, kept_name(server.image)) if images([name])), "")):
+        raise CtlError(f"lacks the image {server.image}")
+    program, *arguments = postgres_servers.build_receiver(server, call.number, "/.log", "/.sockets", SILENCE)
+    return [
+        *("env", "--unset=INVOCATION_ID"),  # with it podman would leave the container's monitor in this unit
+        *(
+            "docker",
+            "run",
+            "--rm",
+            "--sig-proxy=false",
+            f"--label={RECEIVER_LABEL}={call.application}",
+            "--no-healthcheck",
+        ),
+        f"--name=flotilla-receiver-{server.volume}-{call.number}",
+        *("--network=none", "--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges"),
+        *(f"--user={server.user}", f"--volume={log}:/.log:z", f"--volume={sockets}:/.sockets:z"),
+        *(f"--tmpfs={path}" for path in server.image_volumes),
+        *(f"--env={name}" for name in login),
+        *(f"--entrypoint={program}", "--", image, *arguments),
+    ]
+
+
+def _remove_containers(application: str) -> None:
+    def list_ids() -> list[str]:
+        return output("docker", "ps", "--quiet", f"--filter=label={RECEIVER_LABEL}={application}").split()
+
+    if ids := list_ids():
+        done = run("docker", "kill", *ids)  # most are ending by themselves; one that stays is refused below
+        end = time.monotonic() + PATIENCE
+        while list_ids():
+            if time.monotonic() > end:
+                raise CtlError(f"cannot stop the receiver of {application}: {reason(done)}")
+            time.sleep(0.1)
+
+
+def stop(application: str) -> None:
+    """Return when an application's databases get no more answers from here, and nothing writes to their logs."""
+    if not any(pool.folder_of(application).glob(f"{_LOG}*")):  # a log has its folder before its relay
+        return
+    with locked(application):
+        for file in list_relays(application):
+            relays.stop(file)
+    _remove_containers(application)
+
+
+def _await(find: Callable[[], T | None], receiver: subprocess.Popen[str]) -> T:
+    """Return what a function finds, while a receiver runs."""
+    end = time.monotonic() + PATIENCE
+    while (found := find()) is None:
+        if receiver.poll() is not None:
+            raise CtlError(f"its receiver has ended: {' '.join(receiver.communicate()[1].split())[-300:]}")
+        if time.monotonic() > end:
+            raise CtlError(f"its receiver gets nothing in {PATIENCE} s")
+        time.sleep(0.02)
+    return found
+
+
+def _accept(listener: socket.socket) -> socket.socket | None:
+    try:
+        return listener.accept()[0]
+    except BlockingIOError:
+        return None
+
+
+def _receive_from(call: calls.ReceiveLog, server: Server) -> None:
+    log, (user, group) = _locate(call.application, call.number) / server.volume, map(int, server.user.split(":"))
+    log.mkdir(mode=0o700, parents=True)
+    os.chown(log, user, group)
+    with contextlib.ExitStack() as stack:
+        sockets = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=_locate_state(call.application))))
+        listener = stack.enter_context(socket.socket(socket.AF_UNIX))
+        listener.bind(str(sockets / postgres_servers.SOCKET))
+        listener.listen()
+        listener.setblocking(False)
+        for path in (sockets, sockets / postgres_servers.SOCKET):
+            os.chown(path, user, group)
+        far = stack.enter_context(_connect(call))
+        far.sendall(call.password.encode())
+        login = postgres_servers.format_login(*_receive_text(far).split("\n")[:2])
+        words = _build_container(call, server, log, sockets, login)
+        streams: Any = {"stdin": subprocess.DEVNULL, "stdout": subprocess.DEVNULL, "stderr": subprocess.PIPE}
+        receiver = stack.enter_context(subprocess.Popen(words, env=os.environ | login, text=True, **streams))
+        stack.callback(receiver.kill)  # only the engine's command, which takes more memory than the receiver
+        with _await(lambda: _accept(listener), receiver) as near, locked(call.application):
+            relays.limit_silence(far, SILENCE)
+            relays.start(locate_relay(call.application, call.number, server.volume), near, far)
+        far.close()
+        origin = _Origin(server.folder, _await(lambda: postgres_wal.find_start(log), receiver))
+    (file := log.with_name(f"{log.name}.json")).write_text(json.dumps(codec.encode(origin)))
+    output("sync", str(file), str(file.parent), str(file.parent.parent))
+
+
+def receive(call: calls.ReceiveLog) -> None:
+    pool.mount()
+    pool.require_room(pool.POOL)
+    for server in call.servers:
+        if not VOLUME_NAME.fullmatch(server.volume) or is_folder(server.volume):
+            raise CtlError(f"{server.volume!r} is not the name of a volume")
+        _receive_from(call, server)
+
+
+def _list_logs(snapshot: pool.Snapshot, top: Path) -> Iterator[tuple[Path, _Origin, Path]]:
+    """Yield each log that continues a snapshot, its origin, and its data directory in the snapshot or a copy of it."""
+    folder = _locate(snapshot.content.application, snapshot.content.log)
+    for file in sorted(folder.glob("*.json")):
+        origin = codec.decode(_Origin, json.loads(file.read_bytes()))
+        yield file.with_suffix(""), origin, top / snapshot.get_folder(file.stem) / origin.folder
+
+
+def add_to_copy(snapshot: pool.Snapshot, copy: Path, required: Collection[str]) -> None:
+    """Give a writable copy of a snapshot the logs that continue it. Their receivers must have been stopped.
+
+    :param required: the volumes of which no commit may be lost; any other log is used only if it is whole
+    """
+    added = set()
+    try:
+        for log, origin, data in _list_logs(snapshot, copy):
+            # the failover states the snapshot's loss for a volume that is not required
+            with contextlib.nullcontext() if log.name in required else contextlib.suppress(CtlError):
+                postgres_wal.add_log(log, origin.start, data)
+                added.add(log.name)
+        if missing := set(required) - added:
+            raise CtlError(f"the log of {min(missing)} is gone")
+    except (CtlError, OSError, ValueError) as error:
+        if required:
+            pool.delete(copy)
+            hint = "bring its machine back, or give up its last commits with 'flotilla restore --from standby'"
+            raise CtlError(f"cannot bring its standby copy up to date, as {error}: {hint}") from None
+    if added:
+        output("sync", "--file-system", str(copy))
+
+
+def prune(application: str, kept: Collection[int] = ()) -> None:
+    """Remove the logs, and the beginnings of logs, that no snapshot here has a use for.
+
+    :param kept: the numbers of logs that stay in any case
+    """
+    if not (folders := sorted(pool.folder_of(application).glob(f"{_LOG}*"))):
+        return
+    oldest = {one.content.log: one for one in reversed(pool.read_snapshots(application))}
+    for folder in folders:
+        if (number := int(folder.name.removeprefix(_LOG))) in oldest:
+            with contextlib.suppress(CtlError, OSError, ValueError):  # the log only stays longer
+                for log, _origin, data in _list_logs(oldest[number], oldest[number].path):
+                    postgres_wal.trim(log, data)
+        elif number not in kept and not _is_in_use(application, number, folder):
+            shutil.rmtree(folder)
+            for file in _locate_state(application).glob(f"{number}.*.relay"):
+                file.unlink()
+
+
+def _is_in_use(application: str, number: int, folder: Path) -> bool:
+    """Whether a log is being received, or may be about to."""
+    is_new = abs(time.time() - folder.stat().st_mtime) < 2 * PATIENCE
+    return is_new or any(map(relays.is_running, _locate_state(application).glob(f"{number}.*.relay")))
+
+
+def remove(application: str) -> None:
+    """Stop an application's receivers, and remove all of its logs."""
+    stop(application)
+    for folder in pool.folder_of(application).glob(f"{_LOG}*"):
+        shutil.rmtree(folder)
+
+
+def measure(call: calls.MeasureLog) -> int:
+    pool.require_room(pool.POOL)
+    snapshots = pool.folder_of(call.application).glob("snapshot-*.json")
+    since, total = max((file.stat().st_mtime for file in snapshots), default=0.0), 0
+    for segment in _locate(call.application, call.number).glob("*/*"):
+        with contextlib.suppress(FileNotFoundError):  # it has been completed or trimmed
+            total += found.st_size if (found := segment.lstat()).st_mtime > since else 0
+    return total

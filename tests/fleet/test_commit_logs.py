@@ -1,0 +1,169 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The leader's work on commit logs, with real leaders and agents; machines only pretend to stream."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+from release_cluster import SECONDS
+from support.wait import wait
+
+from flotilla.fleetd.data.commit_logs import LONG_LOG
+from flotilla.messages import data_calls as calls
+from flotilla.messages.commit_logs import LogPhase, Server, Survey
+from flotilla.messages.volume_calls import PromoteSnapshot
+
+SERVER = Server("shop_data", ".", "id", "shop-db@1.service", "70:70", "/bin", "/socket", "/postgresql.conf")
+
+
+class Database:
+    """Plays PostgreSQL on whichever machine is asked.
+
+    :ivar awaited: by the letters of machines, the number of the log for which commits wait
+    :ivar at_release: the phase that etcd had whenever commits were let go
+    """
+
+    def __init__(self, shop, patch):
+        self.shop, self.cluster = shop, shop.cluster
+        self.found, self.stream, self.length, self.is_silent = Survey((SERVER,)), 0, 0, False
+        self.awaited, self.at_release, self.promotions = {}, [], []
+        answer, work = self.cluster._answer_about_data, self.cluster._work_on
+
+        async def answer_about_data(letter, call, report):
+            report = await answer(letter, call, report)
+            return (
+                report
+                if report.errors or (result := await self._play(letter, call)) is None
+                else (report.with_result(type(call), result))
+            )
+
+        async def work_on(letter, call, report):
+            self.promotions += [call] if isinstance(call, PromoteSnapshot) else []
+            return await work(letter, call, report)
+
+        patch.setattr(self.cluster, "_answer_about_data", answer_about_data)
+        patch.setattr(self.cluster, "_work_on", work_on)
+
+    async def _play(self, letter, call):
+        match call:
+            case calls.SurveyDatabases():
+                return replace(self.found, awaited=self.awaited.get(letter, 0))
+            case calls.ServeLog():
+                self.stream = call.number
+            case calls.RequireLog():
+                self.awaited[letter] = call.number
+            case calls.AwaitLogBreak():
+                end = asyncio.get_running_loop().time() + call.patience
+                while self.is_silent or (self.stream == call.number and asyncio.get_running_loop().time() < end):  # noqa: ASYNC110
+                    await asyncio.sleep(0.1)
+                return self.stream != call.number
+            case calls.ReleaseLog():
+                self.at_release.append((await self.cluster.api.volumes.read_records()).commit_logs["shop"].phase)
+                self.awaited = {
+                    key: number for key, number in self.awaited.items() if key != letter or number > call.number
+                }
+            case calls.MeasureLog():
+                return self.length
+        return None
+
+    def deploy(self, keys="standby: 1h"):
+        (self.shop.folder / "compose.yaml").write_text(
+            "name: shop\nservices: {db: {image: db, volumes: ['data:/data', 'more:/more']}}\n"
+            f"volumes: {{data: , more: }}\nx-flotilla: {{db: {{{keys}}}}}\n"
+        )
+        return self.shop.ok("up", "--monitor=0", *([] if keys else ["--accept-loss=protection:standby"]))
+
+    def status(self, name="shop_data"):
+        statuses = self.cluster.run(self.cluster.api.volumes.statuses())
+        return next(one for one in statuses if one.volume.name == name)
+
+    @property
+    def logs(self):
+        return self.cluster.run(self.cluster.api.volumes.read_records()).commit_logs
+
+    def await_promise(self):
+        wait("the promise", SECONDS, lambda: self.status().at_risk.startswith("no commit"), pause=0.2)
+
+    def kill(self, letter):
+        self.cluster.run(self.cluster.machines["abc".index(letter)].die())
+
+
+@pytest.fixture
+def database(shop, monkeypatch):
+    shop.cluster.volumes["a"] = {"shop_data", "shop_more"}
+    return Database(shop, monkeypatch)
+
+
+def test_up_returns_with_the_promise_and_a_failover_keeps_it(database):
+    database.deploy()
+    status, number = database.status(), database.logs["shop"].number
+    standby = status.standby.host
+    assert (status.at_risk, database.awaited) == (f"no commit (standby on {standby})", {"a": number})
+    assert "shop_more would go back to that copy" in status.standby.verdict.evidence
+    assert database.status("shop_more").at_risk.startswith("changes since")
+    assert database.cluster.snapshots[standby[-1], "shop"].log == number
+
+    database.is_silent = True
+    database.kill("a")
+    wait("the failover", SECONDS, lambda: database.status().host == standby, pause=0.2)
+    assert database.promotions[-1].lossless == ("shop_data",)
+    assert "with every acknowledged commit" in database.status().volume.loss
+    assert "with its standby copy of" in database.status("shop_more").volume.loss
+    assert database.at_release == []
+
+
+def test_commits_go_on_only_after_etcd_has_the_end_and_a_failover_then_states_its_loss(database):
+    database.deploy()
+    database.cluster.failures["a", "serve-log", False] = "has no socket"
+    database.stream = 0
+    wait("commits that go on", 5, lambda: not database.awaited, pause=0.1)
+    wait("the reason", SECONDS, lambda: "has no socket" in database.status().standby.warning, pause=0.2)
+    assert (set(database.at_release), database.status().at_risk[:13]) == ({LogPhase.ENDED}, "changes since")
+    database.kill("a")
+    wait("the failover", SECONDS, lambda: database.status().volume.machine[0] != "a", pause=0.2)
+    assert (database.promotions[-1].lossless, "standby copy of" in database.status().volume.loss) == ((), True)
+
+
+def test_commits_go_on_without_the_standby_machine(database):
+    database.deploy()
+    database.kill(database.status().standby.host[-1])
+    wait("commits that go on", 20, lambda: not database.awaited, pause=0.1)
+    assert (database.at_release, database.status().standby.lossless) == ([LogPhase.ENDED], ())
+
+
+def test_a_new_log_follows_a_break_and_a_move_and_a_long_one_gets_a_snapshot(database, shop):
+    database.deploy()
+    first, database.stream = database.logs["shop"].number, 0
+    wait("a new log", SECONDS, lambda: database.logs["shop"].number > first, pause=0.2)
+    database.await_promise()
+    (third,) = {"core-b", "core-c"} - {database.status().standby.host}
+    shop.ok("volume", "move", "shop_data", third)
+    database.await_promise()
+    assert database.awaited[third[-1]] == database.logs["shop"].number
+    before, database.length = database.status().standby.time, LONG_LOG + 1
+    wait("an early snapshot", SECONDS, lambda: database.status().standby.time > before, pause=1)
+    assert database.status().at_risk.startswith("no commit")
+
+
+@pytest.mark.parametrize("keys", ["standby: 1h, synchronous: false", ""])
+def test_commits_stop_waiting_when_that_is_switched_off(database, keys):
+    database.deploy()
+    database.deploy(keys)
+    wait("commits that go on", SECONDS, lambda: not database.awaited, pause=0.2)
+    assert not database.status().at_risk.startswith("no commit")
+    wait("the record's end", SECONDS, lambda: bool(database.logs) == bool(keys), pause=0.2)
+
+
+def test_settings_that_etcd_does_not_know_of_are_released(database):
+    database.awaited, database.found = {"a": 2**40}, Survey(notes=("MySQL in shop_more keeps the interval",))
+    database.deploy()
+    assert (database.awaited, database.status().problems) == ({}, ())
+    assert "MySQL in shop_more keeps the interval" in database.status().standby.verdict.evidence
+
+
+def test_a_database_with_commits_that_do_not_wait_streams_without_the_promise(database):
+    database.found = Survey((SERVER,), warnings=("PostgreSQL in shop_data has a flaw",), partial=("shop_data",))
+    assert "PostgreSQL in shop_data has a flaw" in database.deploy()
+    assert (database.logs["shop"].phase, database.status().at_risk[:13]) == (LogPhase.SYNCHRONOUS, "changes since")
