@@ -223,11 +223,13 @@ def lose_the_databases_machine(reader: Reader) -> None:
     def inspect() -> dict[str, Any]:
         return dict(json.loads(reader.flotilla("volume inspect shop_data"))[0])
 
-    wait("the standby", SECONDS, lambda: inspect()["standby"], pause=2)
+    wait("the standby", SECONDS, lambda: inspect()["loses_no_commit"], pause=2)
     before = inspect()
+    reader.visit(before["machine"])  # only the log has this one
     reader.lab.kill(before["machine"])
-    reader.visits = 1  # those of the last minute may be lost, and the first ones must not
+    visits = reader.visits
     wait("a visit elsewhere", SECONDS, lambda: reader.visit(before["standby"]) is None, pause=2)
+    assert reader.visits > visits
     assert f"machine {before['machine']} is gone" in reader.flotilla("status || :")
 
 
