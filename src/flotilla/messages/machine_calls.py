@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The calls that a machine answers, each with its arguments, result and time-out; and their form in JSON.
 
-To add one, write its class here, in :mod:`.data_calls` or in :mod:`.volume_calls`, and its function in
-``node/machine_request.py``.
+To add one, write its class here, in :mod:`.data_calls`, :mod:`.database_calls` or :mod:`.volume_calls`, and its
+function in ``node/machine_request.py``.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import Any, get_args
 from ..common import codec
 from ..common.network import NO_REPORT, NetworkReport
 from ..common.unit.faults import DISK, ENGINE, NETWORK
-from . import data_calls, volume_calls
+from . import data_calls, database_calls, volume_calls
 from .connections import Attempt, Firewall, Result
 from .machine_requests import (
     LOOK_SECONDS,
@@ -336,7 +336,7 @@ class RemoveVolume(Call[None]):
 CALLS: Mapping[str, type[Call[Any]]] = {
     kind.name: kind
     for kind in Call.__subclasses__()
-    if kind.__module__ in (__name__, data_calls.__name__, volume_calls.__name__)
+    if kind.__module__ in (__name__, data_calls.__name__, database_calls.__name__, volume_calls.__name__)
 }
 
 

@@ -24,6 +24,7 @@ from typing import Any, cast
 from ..client.session import Session, out
 from ..common import codec
 from ..messages import data_calls as data
+from ..messages import database_calls as databases
 from ..messages import machine_calls as calls
 from ..messages import volume_calls as volumes
 from ..messages.errors import CtlError
@@ -224,6 +225,7 @@ DATA_FUNCTIONS: Mapping[type[Call[Any]], str] = {
     data.StageVolumes: "staging.stage_volumes",
     data.InstallVolumes: "staging.install_volumes",
     data.DiscardStaged: "staging.discard_staged",
+    databases.SaveDatabases: "database_tasks.save",
     data.SurveyDatabases: "log_tasks.survey",
     data.ServeLog: "log_tasks.serve",
     data.RequireLog: "log_tasks.require",

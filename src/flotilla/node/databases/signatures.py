@@ -9,6 +9,7 @@ Locks would not tell: PostgreSQL and Redis take none, and a server that does kee
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from itertools import islice
 from pathlib import Path
 
@@ -36,17 +37,20 @@ def _name_kind(folder: Path, entries: list[os.DirEntry[str]]) -> str:
     return next((kind for kind, *paths in _SIGNATURES if all(os.path.lexists(folder / path) for path in paths)), "")
 
 
-def find_databases(top: Path) -> dict[str, str]:
-    """Map the relative path of each folder with a database to its kind. Raises OSError."""
-    found, folders = {}, [top]
+def walk_folders(top: Path) -> Iterator[tuple[Path, str]]:
+    """Yield the folders in which a database is looked for, each with the kind that it has, or "". Raises OSError."""
+    folders = [top]
     for folder in islice(folders, _FOLDERS):
         try:
             with os.scandir(folder) as listing:
                 entries = list(islice(listing, _ENTRIES))
         except (FileNotFoundError, NotADirectoryError):  # a mounted file, or a folder that has just been removed
             continue
-        if kind := _name_kind(folder, entries):
-            found[str(folder.relative_to(top))] = kind
-        elif len(folder.relative_to(top).parts) < _DEPTH:
+        yield folder, (kind := _name_kind(folder, entries))
+        if not kind and len(folder.relative_to(top).parts) < _DEPTH:
             folders += (Path(entry) for entry in entries if entry.is_dir(follow_symlinks=False))
-    return found
+
+
+def find_databases(top: Path) -> dict[str, str]:
+    """Map the relative path of each folder with a database to its kind. Raises OSError."""
+    return {str(folder.relative_to(top)): kind for folder, kind in walk_folders(top) if kind}
