@@ -11,7 +11,7 @@ import json
 import os
 import typing as t
 
-from ..plugin_utils._application import ClusterAction, Values
+from ..plugin_utils._application import ClusterAction, Values, parse_time
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
@@ -55,7 +55,8 @@ def removed_by_misspelling(asked: Values, variables: t.Collection[str], plan: Re
 def _read_clone(given: Values) -> Clone:
     if (seconds := parse_duration(given["lifetime"]) if given["lifetime"] else 0) is None:
         raise CtlError(f"clone.lifetime is {given['lifetime']!r}: give a duration such as 90m, 12h or 3d")
-    return Clone(given["source"], seconds, given["host"], tuple(sorted({*given["allow"]})))
+    allow, time = tuple(sorted({*given["allow"]})), parse_time("clone.time", given["time"])
+    return Clone(given["source"], seconds, given["host"], allow, copy=given["copy"], time=time)
 
 
 def _format_specs(description: str) -> dict[str, str]:

@@ -6,9 +6,8 @@
 from __future__ import annotations
 
 import typing as t
-from datetime import datetime
 
-from ..plugin_utils._application import ClusterAction, Values
+from ..plugin_utils._application import ClusterAction, Values, parse_time
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
@@ -19,13 +18,6 @@ from ...src.flotilla.messages.errors import CtlError
 from ...src.flotilla.messages.protection import VOLUME, RestorePlan
 from ...src.flotilla.messages.times import format_iso_time
 from ...src.flotilla.messages.volumes import VolumeStatus
-
-
-def _parse_time(text: str) -> float:
-    try:
-        return max(datetime.fromisoformat(text).timestamp(), 1)
-    except (ValueError, OverflowError):
-        raise CtlError(f"time is {text!r}: give one in ISO 8601, such as 2026-12-20T10:00:00+01:00") from None
 
 
 def _repairs(plan: RestorePlan, own: t.Sequence[VolumeStatus]) -> bool:
@@ -45,7 +37,7 @@ class ActionModule(ClusterAction):
 
     def act(self, cluster: Cluster, asked: Values) -> dict[str, t.Any]:
         name, source, deadline = asked["application"], asked["source"], Deadline(asked["timeout"])
-        until = _parse_time(asked["time"]) if asked["time"] else 0
+        until = parse_time("time", asked["time"])
         try:
             request = make_restore_request(name, source, until, asked["volumes"])
         except ValueError as error:

@@ -64,9 +64,18 @@ options:
     type: dict
     suboptions:
       source:
-        description: The name of that application, which has a standby or a backup.
+        description: The name of that application.
         type: str
         required: true
+      time:
+        description: Begin with the data of this time, as for M(flotilla.cluster.restore).
+        type: str
+      copy:
+        description:
+          - Begin with V(backup), V(standby), or a volume that was set aside. By default it is the newest data.
+          - A clone that has begun with another copy or time is refused.
+        type: str
+        default: ""
       lifetime:
         description: How long after its last release it is removed with its volumes, such as V(3d).
         type: str

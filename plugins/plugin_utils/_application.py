@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import typing as t
+from datetime import datetime
 
 from ansible.errors import AnsibleConnectionFailure
 from ansible.plugins.action import ActionBase
@@ -47,6 +48,14 @@ class ModuleTransport:
         if "answers" not in result:
             raise UnreachableError(str(result.get("msg") or "the module fleet_request has failed"))
         return [(answer[0], answer[1]) for answer in json.loads(result["answers"])]
+
+
+def parse_time(option: str, text: str | None) -> int:
+    """Return the second since the epoch that an option gives in ISO 8601; 0 without one. Raises CtlError."""
+    try:
+        return max(int(datetime.fromisoformat(text).timestamp()), 1) if text else 0
+    except (ValueError, OverflowError):
+        raise CtlError(f"{option} is {text!r}: give one in ISO 8601, such as 2026-12-20T10:00:00+01:00") from None
 
 
 def describe_release(outcome: Outcome) -> dict[str, t.Any]:

@@ -17,7 +17,7 @@ from release_cluster import SECONDS, Task
 from shop import Shop, send
 from support.wait import wait
 
-from flotilla.cli.flotilla.backups import parse_until
+from flotilla.cli.fleetctl.times import parse_until
 from flotilla.common import protocol
 from flotilla.fleetd.data.inventory import list_changed, reconcile
 from flotilla.fleetd.data.kept_copies import Keeping

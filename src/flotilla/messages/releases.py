@@ -325,6 +325,8 @@ class Clone:
     :ivar host: the host name at which it answers, or ""
     :ivar allow: what it may use although others do
     :ivar verification: the token of the operation that has made it, and with which it goes; "" if a person has
+    :ivar copy: the one that it was asked to begin with: BACKUP, STANDBY or a name from ``volume ls``; "" for the best
+    :ivar time: the second since the epoch whose data it was asked to begin with; 0 for the newest
     """
 
     source: str
@@ -332,6 +334,13 @@ class Clone:
     host: str = ""
     allow: tuple[str, ...] = ()
     verification: str = ""
+    copy: str = ""
+    time: int = 0
+
+    @property
+    def names_data(self) -> bool:
+        """Whether it asks for particular data of its source."""
+        return bool(self.copy or self.time)
 
 
 @dataclass(frozen=True)

@@ -37,6 +37,10 @@ def find_errors(application: str, clone: Clone) -> Iterator[str]:
         yield f"a clone of {clone.source} needs a name of its own: give one with -p, such as preview"
     if not 0 <= clone.seconds <= LONGEST:
         yield f"a clone cannot last for {clone.seconds} s: give at most a year, or no limit"
+    if not 0 <= clone.time < 2**37:
+        yield f"the time of a clone is {clone.time}: give seconds since the epoch"
+    if clone.time and clone.copy not in ("", BACKUP):
+        yield f"{clone.copy} is of one moment: leave out the time, or that copy"
     if clone.verification:
         yield "verification is set by the cluster: leave it out"
 
@@ -54,6 +58,10 @@ def prepare(deploy: Deploy, state: ClusterState, now: float) -> Deploy:
         raise PlanError(
             f"the name {name} is in use, by an application that is no such clone of {clone.source}: choose another"
         )
+    if stored and state.own_units:
+        if clone.names_data and (clone.copy, clone.time) != (stored.copy, stored.time):
+            raise PlanError(f"{name} has begun with other data, and keeps them: first run 'flotilla -p {name} down'")
+        clone = replace(clone, copy=stored.copy, time=stored.time)
     deployment, unused = isolate(deploy.deployment, name, clone)
     if deploy.clone and unused:
         kinds = f"{', '.join(PERMISSIONS)}, a path, or the name of a volume, network or service"
@@ -125,7 +133,7 @@ def plan_seed(deployment: Deployment, known: Known) -> RestorePlan:
         )
     volumes: list[RestoredVolume] = []
     for one in copy.volumes:
-        own = name_for_clone(one.source.name, name, copy.application)
+        own = name_for_clone(one.volume.name, name, copy.application)
         # replicas have a volume of one name on several machines, and the clone may have fewer
         if sum(other.volume.name == own for other in volumes) < max(
             (s.replicas or 1 for s in users.get(own, ())), default=0
@@ -141,7 +149,7 @@ def plan_seed(deployment: Deployment, known: Known) -> RestorePlan:
     delivered = {files.volume for service in deployment.services for files in service.project_files if files.tree}
     empty = sorted(users.keys() - {one.volume.name for one in volumes} - delivered)
     lines = [f"{volume} begins empty, as the copy of {copy.application} has no such volume" for volume in empty]
-    return replace(copy, volumes=tuple(volumes), lines=tuple(lines))
+    return replace(copy, volumes=tuple(volumes), lines=(*copy.lines, *lines))
 
 
 def complete_plan(plan: ReleasePlan, clone: Clone, seed: RestorePlan, state: ClusterState) -> ReleasePlan:

@@ -44,3 +44,11 @@ def parse_time(flag: str, text: str, now: datetime) -> int:
     except (KeyError, ValueError, OverflowError):
         forms = "10m, '2 hours ago', today, yesterday, 14:30 or '2026-03-01 14:30'"
         raise UsageError(f"{flag} is {text!r}, not a time such as {forms}") from None
+
+
+def parse_until(text: str, now: datetime) -> int:
+    """Return the time of ``--time`` in seconds since the epoch; a day stands for its end. Raises UsageError."""
+    seconds = parse_time("--time", text, now)
+    if not re.fullmatch(r"today|yesterday|[12]\d{3}-\d\d-\d\d", text.strip()):
+        return seconds
+    return int((datetime.fromtimestamp(seconds) + timedelta(days=1)).timestamp()) - 1

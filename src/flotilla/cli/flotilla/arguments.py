@@ -158,6 +158,10 @@ def _add_up(parser: argparse.ArgumentParser) -> None:
     clone.add_argument(
         "--clone", metavar="APPLICATION", help="start with a copy of that one's data, and share nothing with it"
     )
+    clone.add_argument("--time", default="", help="start with the data of then, as for 'restore'")
+    clone.add_argument(
+        "--from", dest="source", default="", metavar="COPY", help="backup, standby, or a name from 'volume ls'"
+    )
     clone.add_argument(
         "--for", dest="lifetime", metavar="DURATION", help="remove it that long after its last release, such as 3d"
     )

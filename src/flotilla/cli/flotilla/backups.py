@@ -6,11 +6,10 @@
 
 from __future__ import annotations
 
-import re
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import partial
 
 from ...client.session import err, out, tell
@@ -26,7 +25,7 @@ from ...messages.secrets import SecretChange
 from ...messages.times import time_text
 from ...messages.volumes import BACKUP, STANDBY, VolumeStatus, advise_on_loss, size_text
 from ...plan.render.files import build_backup_file
-from ..fleetctl.times import parse_time
+from ..fleetctl.times import parse_until
 from .context import Context, confirm
 from .releases import read_options
 from .secrets import read_hidden
@@ -109,14 +108,6 @@ def ls_command(context: Context) -> int:
         [["TIME", "RELEASE", "METHOD", "VERDICT", "SIZE", "VOLUMES"], *rows],
     )
     return 0
-
-
-def parse_until(text: str, now: datetime) -> int:
-    """Return the time of ``--time`` in seconds since the epoch; a day stands for its end. Raises UsageError."""
-    seconds = parse_time("--time", text, now)
-    if not re.fullmatch(r"today|yesterday|[12]\d{3}-\d\d-\d\d", text.strip()):
-        return seconds
-    return int((datetime.fromtimestamp(seconds) + timedelta(days=1)).timestamp()) - 1
 
 
 def _restore(context: Context, request: OperationRequest, typed: Mapping[str, str]) -> None:

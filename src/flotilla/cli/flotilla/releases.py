@@ -8,6 +8,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 from dataclasses import asdict, replace
+from datetime import datetime
 from functools import partial
 
 from ...client.session import err, out
@@ -26,6 +27,7 @@ from ...plan.reachability import list_advice
 from ...spec.protection import parse_duration
 from ...spec.request import Policy
 from ..fleetctl.table import to_json
+from ..fleetctl.times import parse_until
 from .context import Context, confirm
 from .progress import Messages, Progress
 
@@ -101,12 +103,13 @@ def describe_outcome(name: str, outcome: Outcome) -> str:
 def _read_clone(context: Context) -> Clone | None:
     given = context.arguments
     if given.clone is None:
-        if given.lifetime is not None or given.host or given.allow:
-            raise UsageError("--for, --host and --allow are for a clone: add --clone APPLICATION")
+        if given.lifetime is not None or given.host or given.allow or given.time or given.source:
+            raise UsageError("--time, --from, --for, --host and --allow are for a clone: add --clone APPLICATION")
         return None
     if (seconds := 0 if given.lifetime is None else parse_duration(given.lifetime)) is None:
         raise UsageError(f"--for is {given.lifetime!r}: give a duration such as 90m, 12h or 3d")
-    return Clone(given.clone, seconds, given.host, tuple(sorted({*given.allow})))
+    time = parse_until(given.time, datetime.now()) if given.time else 0
+    return Clone(given.clone, seconds, given.host, tuple(sorted({*given.allow})), copy=given.source, time=time)
 
 
 def up_command(context: Context) -> int:

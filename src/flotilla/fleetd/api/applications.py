@@ -54,6 +54,7 @@ from ...spec.deployment import Deployment
 from ...spec.request import REQUEST_MAX, PieceUpload, ReleaseRequest
 from ...store.files import File, FileError, FileStore, is_versioned
 from ...store.model import Machine
+from ..protection.requests import Requests
 from ..releases import history, pieces
 from ..releases.admission import Admission, Rights
 from ..releases.secrets import SecretStore
@@ -163,7 +164,8 @@ class Applications:
 
     @cached_property
     def _admission(self) -> Admission:
-        return Admission(self.store, self.ask_machines)
+        copies = Requests(self._registry.etcd, self._registry.keys, self._registry.ask)
+        return Admission(self.store, self.ask_machines, copies.find_for_clone)
 
     async def list(self, _request: web.Request) -> web.Response:
         return record_answer(

@@ -29,7 +29,7 @@ from ..releases.store import ReleaseStore
 _SECRET = re.compile("pass|pwd|secret|key", re.IGNORECASE)
 
 
-def _find_time(plan: RestorePlan) -> int:
+def find_time(plan: RestorePlan) -> int:
     """Return the second of a plan's data; 0 if it is not known."""
     label = re.search(rf"\.{ASIDE}([0-9]{{8}}T[0-9]{{6}})$", plan.volumes[0].source.name)
     try:
@@ -90,7 +90,7 @@ async def judge_secrets(
 
     :param saved: the names of the secrets that the copy holds, which are left out
     """
-    if not (plan.application and (moment := _find_time(plan))):
+    if not (plan.application and (moment := find_time(plan))):
         return [], []
     earlier = [status for status in history.releases if status.created < moment and status.state != ROLLED_BACK]
     then = await store.release(history.name, earlier[-1].number) if earlier else None

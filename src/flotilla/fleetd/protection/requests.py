@@ -19,16 +19,19 @@ from ...messages.machine_requests import MachineRequest
 from ...messages.protection import (
     RESTORE,
     VERIFY,
+    VOLUME,
     BackupList,
     Operation,
     OperationRequest,
     Protection,
+    RestoredVolume,
     RestorePlan,
 )
-from ...messages.releases import Application, Release
+from ...messages.releases import Application, Clone, Release
 from ...messages.verdict import Verdict
-from ...messages.volumes import BACKUP, STANDBY
+from ...messages.volumes import BACKUP, STANDBY, Volume
 from ...plan import saved_secrets
+from ...plan.errors import PlanError
 from ...plan.saved_secrets import Choice, SavedSecrets
 from ...spec.deployment import Deployment
 from ...store.files import FileError, FileStore
@@ -36,13 +39,14 @@ from ...store.keys import Keys
 from ...store.model import RecordError, encode_record
 from ..data.users import RefusedError
 from ..data.volume_store import Ask, VolumeStore
-from ..data.work import read_current
+from ..data.work import WorkError, read_current
 from ..leader.conflicts import judge_operation
 from ..leader.records import ClusterRecords
 from ..releases.secrets import SecretStore
 from ..releases.store import ReleaseStore
 from . import clusters, restore_plan, returning_secrets
 from .changed_secrets import judge_secrets
+from .restore_plan import Copy
 
 #: How many machines try to read a repository before that counts as impossible.
 READERS = 2
@@ -136,9 +140,7 @@ class Requests:
         _release, deployment = await read_current(self._etcd, records, application)
         return await self._list(records, deployment, settings or deployment.backup_settings)
 
-    async def _plan_restore(
-        self, records: ClusterRecords, request: OperationRequest, deployment: Deployment, now: float
-    ) -> RestorePlan:
+    async def _find_copy(self, records: ClusterRecords, request: OperationRequest, deployment: Deployment) -> Copy:
         settings = request.settings or deployment.backup_settings
         origin = request.origin or (
             BACKUP if request.until else restore_plan.choose_origin(records, deployment.name, bool(settings))
@@ -162,7 +164,34 @@ class Requests:
             copy = restore_plan.find_copy(records, replace(request, origin=origin))
         if copy.plan.origin == STANDBY and request.until and int(copy.plan.time) > request.until:
             raise RefusedError(f"there is only {copy.plan.title}, and nothing is replaced: run this again to take that")
-        return restore_plan.plan_restore(records, request, copy, now, deployment)
+        return copy
+
+    async def find_for_clone(self, clone: Clone) -> tuple[RestorePlan, bool]:
+        """Return the copy that a clone names, and whether only one machine can read it. Raises PlanError."""
+        records, name = await self._volumes.read_records(), clone.source
+        request = OperationRequest(name, RESTORE, "", origin=clone.copy, until=clone.time)
+        if clone.copy not in ("", BACKUP, STANDBY):
+            # the grant for a clone is one for that application's data
+            own = (one for one in records.volumes.values() if one.application == name and one.copy_of)
+            if not (machines := sorted(one.machine for one in own if one.name == clone.copy)):
+                raise PlanError(f"{name} has no copy called {clone.copy}: give one from 'flotilla volume ls'")
+            request = replace(request, origin=VOLUME, source=clone.copy, machine=min(machines, key=records.is_gone))
+        try:
+            copy = await self._find_copy(records, request, (await read_current(self._etcd, records, name))[1])
+        except (RefusedError, WorkError) as error:
+            raise PlanError(str(error)) from None
+        if copy.machine and records.is_gone(copy.machine):
+            raise PlanError(f"that copy is on {records.host_name(copy.machine)}, which is not present: bring it back")
+        is_snapshot = copy.plan.origin == STANDBY
+        volumes = (
+            RestoredVolume(
+                Volume(volume, source.machine if request.origin == VOLUME else copy.machine or source.machine),
+                source,
+                in_pool=is_snapshot,
+            )
+            for volume, source in copy.volumes
+        )
+        return replace(copy.plan, volumes=tuple(volumes)), bool(copy.machine)
 
     async def _read_saved(self, files: FileStore, plan: RestorePlan) -> SavedSecrets:
         """Return the secrets of a plan's copy; none unless it is a backup that has them. Raises FileError."""
@@ -224,7 +253,8 @@ class Requests:
                 return record.operation
             release, deployment = await read_current(self._etcd, records, request.application)
             if request.kind == RESTORE:
-                plan = await self._plan_restore(records, request, deployment, now)
+                copy = await self._find_copy(records, request, deployment)
+                plan = restore_plan.plan_restore(records, request, copy, now, deployment)
                 operation = await self._add_secrets(records, release, replace(operation, plan=plan))
             elif (own := records.applications.get(request.application)) and own.clone:
                 raise RefusedError(f"a clone has neither backups nor a standby: give -p {own.clone.source}")

@@ -22,7 +22,7 @@ from ...messages.image_names import find_builder, format_kept_name, is_kept_name
 from ...messages.machine_calls import InspectImages, ListOutdatedUnits, ListResources
 from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.protection import RestorePlan
-from ...messages.releases import ACTIVE, DEPLOYED, FAILED, Application, ClusterState, ImagePin, ReleaseStatus
+from ...messages.releases import ACTIVE, DEPLOYED, FAILED, Application, Clone, ClusterState, ImagePin, ReleaseStatus
 from ...messages.times import time_text
 from ...plan import backups, clones, partial, planner, rollback, schedules, secrets, steps
 from ...plan.access.authorization import Permit, require_grants
@@ -40,7 +40,7 @@ from ..host import calendar
 from ..leader.conflicts import Activity, Clearance, judge_release
 from ..leader.records import ClusterRecords
 from . import pieces, space, what_if
-from .clones import choose_copy
+from .clones import choose_copy, warn_of_passwords
 from .forecasts import Forecaster, ForecastError
 from .secrets import SecretStore, to_stored
 from .store import ClusterView, ConflictError, MixedVersionsError, ReleaseStore
@@ -51,6 +51,8 @@ REPORT_SECONDS = 10.0
 ATTEMPTS = 20
 
 AskMachines = Callable[[MachineRequest], Awaitable[Sequence[MachineReport]]]
+#: Returns the copy that a clone names, and whether only one machine can read it. Raises PlanError.
+FindCopy = Callable[[Clone], Awaitable[tuple[RestorePlan, bool]]]
 
 
 class Rights(NamedTuple):
@@ -86,8 +88,9 @@ class Admission:
     Both may raise DeniedError, ConflictError, FileError, VersionError and EtcdError.
     """
 
-    def __init__(self, store: ReleaseStore, ask_machines: AskMachines) -> None:
-        self._store = store
+    def __init__(self, store: ReleaseStore, ask_machines: AskMachines, find_copy: FindCopy | None = None) -> None:
+        """:param find_copy: None for the leader's own requests, of which none names a copy"""
+        self._store, self._find_copy = store, find_copy
         self._secrets = SecretStore(store.files)
         self._ask_machines = ask_machines
         self._forecaster = Forecaster()
@@ -283,7 +286,7 @@ class Admission:
         request, known = prepared.request, await self._read_known(prepared, view)
         await self._require_room(prepared, known, permit)
         if request.deploy and request.deploy.clone and not known.state.own_units:
-            known = await self._read_source(known, request.deploy.clone.source, view.records, copy)
+            known = await self._read_source(known, request.deploy.clone, view.records, copy)
         plan = await asyncio.to_thread(planner.plan_request, request, known)
         if request.roll_back or request.scale:
             await asyncio.to_thread(permit.check_release, plan.release)
@@ -319,19 +322,24 @@ class Admission:
         outdated = {name for report in reports for name in report.get(ListOutdatedUnits)}
         return steps.add_restarts(plan, outdated, known, request.policy)
 
-    async def _read_source(self, known: Known, name: str, records: ClusterRecords, copy: RestorePlan | None) -> Known:
+    async def _read_source(
+        self, known: Known, clone: Clone, records: ClusterRecords, copy: RestorePlan | None
+    ) -> Known:
         """Return what is known, with the source of a new clone and its copy."""
+        name = clone.source
         _history, release = await self._store.read_current(records, name)
         source, backup = (
             Deployment.from_json(release.description) or Deployment(name),
             records.get_protection(name).backup,
         )
-        return replace(
-            known,
-            source=source,
-            copy=copy or choose_copy(records, source),
-            is_copy_local=bool(backup and backup.local_to),
-        )
+        is_local = bool(backup and backup.local_to)
+        if clone.names_data:
+            assert self._find_copy is not None
+            copy, is_local = await self._find_copy(clone)
+            values = (await self._secrets.read(name))[0]
+            warnings = warn_of_passwords(known.state.application.name, copy, values, release)
+            copy = replace(copy, lines=(*copy.lines, *warnings))
+        return replace(known, source=source, copy=copy or choose_copy(records, source), is_copy_local=is_local)
 
     async def _read_known(self, prepared: Prepared, view: ClusterView) -> Known:
         own, read = view.state.application, self._store.read_releases

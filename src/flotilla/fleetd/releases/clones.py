@@ -7,13 +7,17 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Iterator
 
 from ... import etcd as e
 from ...common.network import APPLICATION_KEYS
 from ...messages.protection import SNAPSHOT, RestoredVolume, RestorePlan, SavedVolume
+from ...messages.releases import Release
 from ...messages.volumes import BACKUP, STANDBY, Volume, is_folder
 from ...plan.errors import PlanError
 from ...plan.isolation import name_service
+from ...plan.saved_secrets import PASSWORD
+from ...plan.secrets import Secrets
 from ...spec.deployment import Deployment
 from ...spec.service import Service
 from ...store.model import INACTIVE
@@ -22,6 +26,7 @@ from ..data.volume_store import VolumeStore
 from ..data.work import Worker
 from ..leader.conflicts import Activity, judge
 from ..leader.records import ClusterRecords
+from ..protection.changed_secrets import find_time, list_changed_secrets
 from .observe import list_exited
 
 log = logging.getLogger(__name__)
@@ -63,6 +68,16 @@ def choose_copy(records: ClusterRecords, source: Deployment) -> RestorePlan:
         hint = f"run 'flotilla -p {name} backup'" if source.backup else "deploy it with standby or backup"
         raise PlanError(f"{name} has neither snapshots nor a backup, from which a clone gets its data: {hint}")
     return RestorePlan(application=name)
+
+
+def warn_of_passwords(clone: str, copy: RestorePlan, secrets: Secrets, release: Release) -> Iterator[str]:
+    """Yield a sentence for each password of a clone's source that is newer than a copy. Pure."""
+    changed = list_changed_secrets(secrets, release, None, moment) if (moment := find_time(copy)) else {}
+    for name in sorted(filter(PASSWORD.search, changed)):
+        yield (
+            f"the secret {name} has been set since these data were saved: if services cannot log in, give its earlier"
+            f" value to 'flotilla -p {clone} secret set {name}'"
+        )
 
 
 def _describe_run(service: Service) -> object:
