@@ -11,9 +11,12 @@ from release_cluster import SECONDS
 from support.wait import wait
 
 from flotilla.fleetd.data.commit_logs import LONG_LOG
+from flotilla.fleetd.protection.restore_plan import choose_origin
 from flotilla.messages import data_calls as calls
 from flotilla.messages.commit_logs import LogPhase, Server, Survey
+from flotilla.messages.protection import Backup, Protection
 from flotilla.messages.volume_calls import PromoteSnapshot
+from flotilla.messages.volumes import STANDBY
 
 SERVER = Server("shop_data", ".", "id", "shop-db@1.service", "70:70", "/bin", "/socket", "/postgresql.conf")
 
@@ -28,7 +31,7 @@ class Database:
     def __init__(self, shop, patch):
         self.shop, self.cluster = shop, shop.cluster
         self.found, self.stream, self.length, self.is_silent = Survey((SERVER,)), 0, 0, False
-        self.awaited, self.at_release, self.promotions = {}, [], []
+        self.awaited, self.at_release, self.promotions, self.staged = {}, [], [], []
         answer, work = self.cluster._answer_about_data, self.cluster._work_on
 
         async def answer_about_data(letter, call, report):
@@ -64,6 +67,8 @@ class Database:
                 self.awaited = {
                     key: number for key, number in self.awaited.items() if key != letter or number > call.number
                 }
+            case calls.StageVolumes(plan):
+                self.staged.append(plan)
             case calls.MeasureLog():
                 return self.length
         return None
@@ -124,6 +129,33 @@ def test_commits_go_on_only_after_etcd_has_the_end_and_a_failover_then_states_it
     database.kill("a")
     wait("the failover", SECONDS, lambda: database.status().volume.machine[0] != "a", pause=0.2)
     assert (database.promotions[-1].lossless, "standby copy of" in database.status().volume.loss) == ((), True)
+
+
+def test_only_lost_data_come_back_with_their_log(database, shop):
+    database.deploy()
+    assert "PostgreSQL goes back" in shop.ok("restore", "--from=standby", "--yes")
+    database.await_promise()
+    shop.ok("stop")
+    database.cluster.volumes[database.status().host[-1]].remove("shop_data")
+    assert "PostgreSQL also gets the later commits" in shop.ok("restore", "--from=standby", "--yes")
+    assert [plan.with_log for plan in database.staged] == [False, True]
+
+
+def test_a_log_makes_a_standby_copy_newer_than_a_later_backup(database):
+    database.deploy()
+    records = database.cluster.run(database.cluster.api.volumes.read_records())
+    records.volumes = {key: replace(one, missing=True) for key, one in records.volumes.items()}
+    records.protections["shop"] = Protection("shop", backup=Backup(database.status().standby.time + 60, "", ()))
+    assert choose_origin(records, "shop", has_backups=True) == STANDBY
+
+
+def test_the_last_copy_of_lost_data_is_set_aside_with_its_log(database, shop):
+    database.deploy()
+    shop.ok("stop")
+    database.cluster.volumes["a"].remove("shop_data")
+    shop.ok("volume", "rm", "--yes", "shop_data")
+    shop("up")
+    assert [plan.with_log for plan in database.staged] == [True]
 
 
 def test_commits_go_on_without_the_standby_machine(database):

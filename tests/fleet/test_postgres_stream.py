@@ -7,6 +7,7 @@ A snapshot is a copy of the data directory while the server is paused, and a pow
 """
 
 import contextlib
+import functools
 import itertools
 import os
 import shutil
@@ -25,8 +26,9 @@ from support.wait import wait
 
 from flotilla.messages import data_calls as calls
 from flotilla.messages.errors import CtlError
-from flotilla.messages.volumes import StoredSnapshot
-from flotilla.node import log_tasks, pool, received_logs, relays
+from flotilla.messages.protection import RestoredVolume, RestorePlan, SavedVolume
+from flotilla.messages.volumes import STANDBY, StoredSnapshot, Volume
+from flotilla.node import log_tasks, pool, received_logs, relays, staging
 from flotilla.node.databases import postgres_servers, postgres_wal
 
 pytestmark = pytest.mark.root
@@ -34,16 +36,16 @@ NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups")
 SHOP, VOLUME, SECONDS = "shop", "shop_data", 60
 
 
+@functools.cache
 def find_programs():
     """Return the folder of the newest PostgreSQL, or of POSTGRES_PROGRAMS."""
     if given := os.environ.get("POSTGRES_PROGRAMS"):
         return Path(given)
-    if not (found := sorted(Path("/usr/lib/postgresql").glob("*/bin/postgres"))):
-        (settings := Path("/etc/postgresql-common")).mkdir(exist_ok=True)
-        (settings / "createcluster.conf").write_text("create_main_cluster = false\n")
-        debian.install("postgresql")
-        return find_programs()
-    return found[-1].parent
+    if not (settings := Path("/etc/postgresql-common/createcluster.conf")).exists():
+        settings.parent.mkdir(exist_ok=True)
+        settings.write_text("create_main_cluster = false\n")
+    debian.install("postgresql")  # its programs are there before another worker has installed all that they need
+    return max(Path("/usr/lib/postgresql").glob("*/bin/postgres")).parent
 
 
 class Pair:
@@ -132,6 +134,7 @@ class Pair:
         for file in (data / "postmaster.pid", *self.top.glob(".s.PGSQL*")):
             file.unlink(missing_ok=True)
         fixed = ("listen_addresses=", "shared_buffers=8MB", "dynamic_shared_memory_type=mmap", "min_wal_size=2MB")
+        fixed += ("fsync=off", "autovacuum=off")
         words = ["postgres", "-D", str(data), "-k", str(self.top), *(f"-c{one}" for one in (*fixed, *options))]
         self.server = subprocess.Popen([*NOBODY, *words], env=self.environment, cwd=self.top)
         wait("the server", SECONDS, lambda: self.sql("SELECT 1"), pause=0.1)
@@ -207,6 +210,8 @@ def template():
         (password := Path(name, "password")).write_text("it's secret")
         options = ("--no-sync", "--wal-segsize=1", "--username=owner", "--auth=scram-sha-256", f"--pwfile={password}")
         subprocess.run([*NOBODY, find_programs() / "initdb", *options, f"{name}/data"], check=True, cwd=name)
+        for number in (1, 4):  # the templates are two thirds of each copy
+            shutil.rmtree(f"{name}/data/base/{number}")
         yield Path(name, "data")
 
 
@@ -266,6 +271,64 @@ def test_a_missing_segment_is_refused_and_trimming_removes_none_that_is_needed(p
     with pytest.raises(CtlError, match=r"lacks the segment before \w+\.partial: bring its machine back"):
         pair.fail_over(snapshot)
     assert pair.fail_over(snapshot, required=()) == 5
+
+
+def test_damage_is_refused_and_the_end_of_what_has_arrived_is_not(pair):
+    pair.insert(1, segments=1)
+    pair.sql("CHECKPOINT", "INSERT INTO filler SELECT generate_series(1, 20000)")  # the log begins within a record
+    pair.receive()
+    snapshot = pair.take_snapshot()
+    pair.require()
+    pair.insert(4)
+    middle = int(pair.sql("SELECT pg_current_wal_lsn() - '0/0'"))
+    pair.insert(5, segments=1)
+    pair.sql("INSERT INTO filler SELECT generate_series(1, 1000)")
+    end = int(pair.sql("SELECT pg_current_wal_lsn() - '0/0'"))
+    pair.cut_power()
+    received_logs.stop(SHOP)
+    segments = postgres_wal.list_segments(pair.log)
+
+    def find_damage():
+        return postgres_wal.find_damage(pair.log, segments[0].start, snapshot[1] / "data")
+
+    @contextlib.contextmanager
+    def changed(position, count=1, change=lambda byte: byte ^ 16):
+        segment = next(one for one in segments if one.end > position)
+        content, offset = segment.path.read_bytes(), position - segment.start
+        part = bytes(map(change, content[offset : offset + count]))
+        segment.path.write_bytes(content[:offset] + part + content[offset + count :])
+        yield
+        segment.path.write_bytes(content)
+
+    assert find_damage() is None
+    page = segments[-1].start + 8192
+    for position in (page, page + 8, page + 16, page + 100, segments[-1].start + 30, end - 12):
+        with changed(position):
+            assert position - 200 < find_damage() <= position
+    for position, count in ((page, 8192), (page + 1024, 512), (page, end - page)):  # as after a power cut
+        with changed(position, count, lambda _byte: 0):
+            assert find_damage() is None
+    with changed(middle, 512, lambda _byte: 0):  # that segment was on the disk
+        with pytest.raises(CtlError, match=r"shop_data is damaged at 0/\w+: bring its machine back"):
+            pair.fail_over(snapshot)
+        assert pair.fail_over(snapshot, required=()) == 5
+    os.truncate(segments[-1].path, 8192)
+    with pytest.raises(CtlError, match="is cut short"):
+        pair.fail_over(snapshot)
+
+
+def test_a_restore_from_the_standby_copy_can_have_the_log(pair, monkeypatch):
+    pair.receive()
+    pair.require()
+    snapshot, folder = pair.take_snapshot()
+    pair.insert(7)
+    pair.cut_power()
+    monkeypatch.setattr(pool, "find_snapshot", lambda *_names: snapshot)
+    monkeypatch.setattr(staging, "output", lambda *words: folder.parent.rename(words[-1]))
+    restored = RestoredVolume(Volume(VOLUME, "b", SHOP), SavedVolume(VOLUME, "a"), in_pool=True)
+    staging._stage_snapshot(plan := RestorePlan(STANDBY, SHOP, (restored,), with_log=True).select("b"))
+    pair.start(staging._locate_subvolume(plan) / VOLUME / "data")
+    assert pair.sql("SELECT count(*) FROM rows") == "7"
 
 
 def test_a_silent_receiver_stalls_commits_until_the_release_and_its_log_spoils_no_later_snapshot(pair):

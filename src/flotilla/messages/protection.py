@@ -205,6 +205,7 @@ class RestorePlan:
     :ivar secrets: the names of those that get the values of that backup
     :ivar kept_secrets: and of those that get them as their previous values
     :ivar is_foreign: whether it is a backup of another cluster
+    :ivar with_log: for STANDBY, whether its databases also get the commits that were streamed after the snapshot
     """
 
     origin: str = ""
@@ -222,6 +223,7 @@ class RestorePlan:
     secrets: tuple[str, ...] = ()
     kept_secrets: tuple[str, ...] = ()
     is_foreign: bool = False
+    with_log: bool = False
 
     @property
     def machines(self) -> list[str]:
@@ -236,7 +238,8 @@ class RestorePlan:
     def select(self, machine: str) -> RestorePlan:
         """Return the part that concerns the machine with this id."""
         own = tuple(restored for restored in self.volumes if restored.volume.machine == machine)
-        return RestorePlan(self.origin, self.application, own, self.time, self.settings, self.snapshot, self.upload)
+        plan = RestorePlan(self.origin, self.application, own, self.time, self.settings, self.snapshot, self.upload)
+        return replace(plan, with_log=self.with_log)
 
     @property
     def title(self) -> str:

@@ -233,14 +233,18 @@ def _list_logs(snapshot: pool.Snapshot, top: Path) -> Iterator[tuple[Path, _Orig
 def add_to_copy(snapshot: pool.Snapshot, copy: Path, required: Collection[str]) -> None:
     """Give a writable copy of a snapshot the logs that continue it. Their receivers must have been stopped.
 
-    :param required: the volumes of which no commit may be lost; any other log is used only if it is whole
+    :param required: the volumes of which no commit may be lost; any other log is used as far as it is whole
     """
     added = set()
     try:
         for log, origin, data in _list_logs(snapshot, copy):
             # the failover states the snapshot's loss for a volume that is not required
-            with contextlib.nullcontext() if log.name in required else contextlib.suppress(CtlError):
-                postgres_wal.add_log(log, origin.start, data)
+            is_required = log.name in required
+            with contextlib.nullcontext() if is_required else contextlib.suppress(CtlError):
+                damage = postgres_wal.find_damage(log, origin.start, data)
+                postgres_wal.add_log(log, origin.start, data, None if is_required else damage)
+                if is_required and damage is not None:
+                    raise CtlError(f"the log of {log.name} is damaged at {damage >> 32:X}/{damage & 0xFFFFFFFF:X}")
                 added.add(log.name)
         if missing := set(required) - added:
             raise CtlError(f"the log of {min(missing)} is gone")

@@ -20,7 +20,7 @@ from ..messages.data_calls import DiscardStaged, InstallVolumes, StageVolumes
 from ..messages.errors import CtlError
 from ..messages.protection import ARRIVED_EMPTY, SNAPSHOT, UPLOAD, VOLUME, RestoredVolume, RestorePlan
 from ..messages.volumes import BACKUP, BEFORE, STANDBY, Marker
-from . import pool, volume_tasks
+from . import pool, received_logs, volume_tasks
 from .backups import find_subvolume
 from .owners import adopt_owners, has_files
 from .programs import output
@@ -66,6 +66,9 @@ def _stage_snapshot(plan: RestorePlan) -> None:
             volume_tasks.require_current(storage, 0, plan.application)
         source, folders = find_subvolume(storages), {one.name: one.folder.name for one in storages}
     output("btrfs", "--quiet", "subvolume", "snapshot", str(source), str(staged := _locate_subvolume(plan)))
+    if plan.origin == STANDBY and plan.with_log:
+        received_logs.stop(plan.application)
+        received_logs.add_to_copy(snapshot, staged, ())
     entries, unused = [*staged.iterdir()], staged / "-unused"
     unused.mkdir()
     for entry in entries:

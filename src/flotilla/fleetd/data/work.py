@@ -200,16 +200,16 @@ class Worker:
         while (known := leader.records.snapshots.get(key)) and (new := change(known)) != known:
             await leader.await_write(write_records(self.etcd, leader.records, guards=[leader.guard], snapshots=[new]))
 
-    async def _make_volumes(self, volumes: Sequence[Volume], origin: str, application: str, snapshot: str) -> None:
+    async def _make_volumes(self, volumes: Sequence[Volume], copy: RestorePlan) -> None:
         """Make and record copies in the pools of their machines: of a snapshot, or without one of the volumes."""
         if new := [one for one in volumes if one.key not in self.leader.records.volumes]:
             filled = tuple(RestoredVolume(one, SavedVolume(one.copy_of, one.machine), in_pool=True) for one in new)
-            await self.fill(RestorePlan(origin, application, filled, snapshot=snapshot), snapshot or new[0].label)
+            await self.fill(replace(copy, volumes=filled), copy.snapshot or new[0].label)
             await record_volumes(self.etcd, self.leader.keys, new)
 
     async def keep(self, keeping: Keeping, origin: str, application: str, snapshot: str = "") -> None:
         """Make copies that are kept for a while, and then have the upkeep remove those that they supersede."""
-        await self._make_volumes(keeping.new, origin, application, snapshot)
+        await self._make_volumes(keeping.new, RestorePlan(origin, application, snapshot=snapshot))
         leader = self.leader
         while old := [
             replace(known, kept_until=one.kept_until)
@@ -244,7 +244,7 @@ class Worker:
         label = format_aside_label(copy.time)
         kept = Volume("", copy.machine, copy.application, used=True, label=label)
         volumes = [replace(kept, name=f"{name}.{label}", copy_of=name) for name in names]
-        await self._make_volumes(volumes, STANDBY, copy.application, copy.name)
+        await self._make_volumes(volumes, RestorePlan(STANDBY, copy.application, snapshot=copy.name, with_log=True))
         if len(names) == len(copy.generations):  # it may be damaged, so the next copy must not build on it
             await self.call(copy.machine, DropSnapshots(copy.application))
             await self.store([StoredSnapshot(copy.application, copy.machine)])

@@ -130,11 +130,19 @@ def choose_origin(records: ClusterRecords, application: str, has_backups: bool) 
     if copy is None or not has_backups:
         return STANDBY if copy else BACKUP
     has_lost = any(is_lost(one, records) and not copy.lacks([one]) for one in records.volumes.values())
-    return STANDBY if has_lost and copy.time > (backup.time if backup else 0) else BACKUP
+    is_newer = (copy.log and not copy.late) or copy.time > (backup.time if backup else 0)
+    return STANDBY if has_lost and is_newer else BACKUP
 
 
-def _describe_standby(copy: StoredSnapshot, names: Mapping[str, str]) -> Copy:
+def _describe_standby(records: ClusterRecords, copy: StoredSnapshot, names: Mapping[str, str]) -> Copy:
+    """Lost data come back with their log. Who replaces sound ones wants an earlier state, and they are set aside."""
+    known = [one for name in names.values() if (one := records.volumes.get((copy.source, name)))]
     plan = RestorePlan(STANDBY, copy.application, time=copy.time, snapshot=copy.name)
+    if copy.log and known and not any(is_lost(one, records) for one in known):
+        plan = replace(plan, lines=("No volume is lost, so PostgreSQL goes back to the time of the copy too.",))
+    elif copy.log:
+        line = "PostgreSQL also gets the later commits, as far as the standby machine has them undamaged."
+        plan = replace(plan, with_log=True, lines=(line,))
     volumes = [(name, SavedVolume(source, copy.source, copy.ids.get(source, ""))) for name, source in names.items()]
     return Copy(plan, volumes, copy.machine, copy.migrations)
 
@@ -185,7 +193,7 @@ def find_copy(records: ClusterRecords, request: OperationRequest) -> Copy:
             f"no present machine has a standby copy of {original or request.application}: see 'flotilla volume ls'"
         )
     names = {request.destination: original} if request.destination else {name: name for name in copy.generations}
-    return _describe_standby(copy, names)
+    return _describe_standby(records, copy, names)
 
 
 def find_owner(records: ClusterRecords, name: str) -> str:

@@ -11,13 +11,14 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import stat
 import struct
+from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
 from ...messages.errors import CtlError
+from . import wal_records
 
 _SEGMENT = re.compile(r"([0-9A-F]{8})([0-9A-F]{8})([0-9A-F]{8})(\.partial)?")
 # The beginnings of ControlFileData (pg_control.h) and of XLogLongPageHeaderData (xlog_internal.h).
@@ -50,11 +51,19 @@ def _read_control(data: Path) -> tuple[int, int]:
     return system, redo
 
 
+def _read_first_page(path: Path) -> tuple[int, ...]:
+    """Return a segment's id of the database system, its size, and that of its pages; zeros while it is empty."""
+    with _open(path) as file:
+        return _FIRST_PAGE.unpack(file.read(_FIRST_PAGE.size).ljust(_FIRST_PAGE.size, b"\0"))
+
+
 def list_segments(log: Path) -> list[Segment]:
     """Return the segments in a folder, in their order. A last one that is still being made is left out."""
     named = [(path, match) for path in sorted(log.iterdir()) if (match := _SEGMENT.fullmatch(path.name))]
     sizes = [path.lstat().st_size for path, _match in named]
     size = max(sizes, default=0)
+    if named and _read_first_page(named[-1][0])[1] > sizes[-1]:
+        raise CtlError(f"its log's segment {named[-1][0].name} is cut short")
     return [
         Segment(path, (int(match[2], 16) << 32) + int(match[3], 16) * size, size)
         for (path, match), own in zip(named, sizes, strict=True)
@@ -65,9 +74,10 @@ def list_segments(log: Path) -> list[Segment]:
 def find_start(log: Path) -> int | None:
     """Return the position at which a new log begins; None while nothing has arrived."""
     for segment in list_segments(log)[:1]:
-        with _open(segment.path) as file:
-            if any(file.read(_FIRST_PAGE.size)):
-                return segment.start
+        if (page_size := _read_first_page(segment.path)[2]) == wal_records.PAGE:
+            return segment.start
+        if page_size:
+            raise CtlError(f"its log has pages of {page_size} bytes: use an image with the usual {wal_records.PAGE}")
     return None
 
 
@@ -90,6 +100,39 @@ def _require_all(segments: list[Segment], start: int, redo: int) -> None:
         position = segment.end
 
 
+def _is_unwritten(record: wal_records.Record, segment: Segment) -> bool:
+    """Whether a wrong record is the end of what has arrived. After a power cut any later sector may be empty."""
+    if not segment.path.suffix or record.end <= segment.start:
+        return False
+    first = max(record.start - segment.start, 0)
+    with _open(segment.path) as file:
+        offsets = (first, *range(first - first % _SECTOR + _SECTOR, record.end - segment.start, _SECTOR))
+        return any(not any(os.pread(file.fileno(), _SECTOR - offset % _SECTOR, offset)) for offset in offsets)
+
+
+def find_damage(log: Path, start: int, data: Path) -> int | None:
+    """Return the position at which a data directory's recovery would stop before the end of its log, if any.
+
+    :param start: what :func:`find_start` has returned
+    """
+    system, redo = _read_control(data)
+    first = reached = max(start, redo)
+    segments = [one for one in list_segments(log) if one.end > first]
+
+    def read() -> Iterator[tuple[int, bytes]]:
+        nonlocal reached
+        for segment in segments:
+            if segment.start > reached:
+                return
+            reached = segment.end
+            with _open(segment.path) as file:
+                yield segment.start, file.read()
+
+    if wrong := wal_records.find_wrong_record(read(), first, system):
+        return None if _is_unwritten(wrong, segments[-1]) else wrong.start
+    return reached if segments and reached < segments[-1].end else None
+
+
 def _is_part(received: bytes, own: bytes) -> bool:
     """Whether a page has nothing but what another one has. After a power cut any of its sectors may lack its end."""
     sectors = range(0, len(received), _SECTOR)
@@ -106,36 +149,35 @@ def _join(own: bytes, received: bytes, page_size: int) -> bytes:
     return b"".join(old if _is_part(new, old) else new for old, new in pages)
 
 
-def _add_segment(segment: Segment, folder: Path, system: int) -> None:
+def _add_segment(segment: Segment, folder: Path, system: int, end: int) -> None:
     place, draft, owner = folder / segment.path.stem, folder / "xlogtemp.flotilla", folder.stat()
+    its_system, _size, page_size = _read_first_page(segment.path)
+    if its_system not in (0, system):
+        raise CtlError("its log is of another database than its snapshot")
+    if not page_size:  # nothing of it has arrived
+        return
     draft.unlink(missing_ok=True)
     with _open(segment.path) as received, draft.open("xb") as new:
-        its_system, _size, page_size = _FIRST_PAGE.unpack(os.pread(received.fileno(), _FIRST_PAGE.size, 0))
-        if its_system not in (0, system):
-            raise CtlError("its log is of another database than its snapshot")
-        if not segment.path.suffix:
-            shutil.copyfileobj(received, new)
-        elif not page_size:  # nothing of it has arrived
-            draft.unlink()
-            return
-        elif os.path.lexists(place):
+        content = received.read(min(end, segment.end) - segment.start).ljust(segment.size, b"\0")
+        if (segment.path.suffix or end < segment.end) and os.path.lexists(place):
             with _open(place) as own:
-                new.write(_join(own.read(segment.size), received.read(), page_size))
-        else:
-            new.write(received.read())
+                content = _join(own.read(segment.size), content, page_size)
+        new.write(content)
         os.fchown(new.fileno(), owner.st_uid, owner.st_gid)
         os.fchmod(new.fileno(), owner.st_mode & 0o660)
     draft.rename(place)
 
 
-def add_log(log: Path, start: int, data: Path) -> None:
-    """Give a data directory all of a log that was being received when it was copied. Neither may be in use.
+def add_log(log: Path, start: int, data: Path, end: int | None = None) -> None:
+    """Give a data directory a log that was being received when it was copied. Neither may be in use.
 
     :param start: what :func:`find_start` has returned
+    :param end: the position from which on it is left out
     """
-    (system, redo), segments, folder = _read_control(data), list_segments(log), data / "pg_wal"
+    (system, redo), folder = _read_control(data), data / "pg_wal"
+    segments = [one for one in list_segments(log) if end is None or one.start < end]
     if folder.resolve() != folder:
         raise CtlError(f"{folder} is a link")
     _require_all(segments, start, redo)
     for segment in (one for one in segments if one.end > redo):
-        _add_segment(segment, folder, system)
+        _add_segment(segment, folder, system, end or segment.end)
