@@ -11,11 +11,12 @@ from release_cluster import SECONDS
 from support.wait import wait
 
 from flotilla.fleetd.data.commit_logs import LONG_LOG
+from flotilla.fleetd.data.log_records import get_log
 from flotilla.fleetd.protection.restore_plan import choose_origin
 from flotilla.messages import data_calls as calls
 from flotilla.messages.commit_logs import LogPhase, Server, Survey
 from flotilla.messages.protection import Backup, Protection
-from flotilla.messages.volume_calls import PromoteSnapshot
+from flotilla.messages.volume_calls import PromoteSnapshot, SendSnapshot
 from flotilla.messages.volumes import STANDBY
 
 SERVER = Server("shop_data", ".", "id", "shop-db@1.service", "70:70", "/bin", "/socket", "/postgresql.conf")
@@ -31,25 +32,26 @@ class Database:
     def __init__(self, shop, patch):
         self.shop, self.cluster = shop, shop.cluster
         self.found, self.stream, self.length, self.is_silent = Survey((SERVER,)), 0, 0, False
-        self.awaited, self.at_release, self.promotions, self.staged = {}, [], [], []
+        self.awaited, self.at_release, self.promotions, self.staged, self.copies = {}, [], [], [], []
         answer, work = self.cluster._answer_about_data, self.cluster._work_on
 
         async def answer_about_data(letter, call, report):
             report = await answer(letter, call, report)
             return (
                 report
-                if report.errors or (result := await self._play(letter, call)) is None
+                if report.errors or (result := await self._play(letter, call, report)) is None
                 else (report.with_result(type(call), result))
             )
 
         async def work_on(letter, call, report):
             self.promotions += [call] if isinstance(call, PromoteSnapshot) else []
+            self.copies += [call.content] if isinstance(call, SendSnapshot) else []
             return await work(letter, call, report)
 
         patch.setattr(self.cluster, "_answer_about_data", answer_about_data)
         patch.setattr(self.cluster, "_work_on", work_on)
 
-    async def _play(self, letter, call):
+    async def _play(self, letter, call, report):
         match call:
             case calls.SurveyDatabases():
                 return replace(self.found, awaited=self.awaited.get(letter, 0))
@@ -63,12 +65,15 @@ class Database:
                     await asyncio.sleep(0.1)
                 return self.stream != call.number
             case calls.ReleaseLog():
-                self.at_release.append((await self.cluster.api.volumes.read_records()).commit_logs["shop"].phase)
+                self.at_release.append(get_log(await self.cluster.api.volumes.read_records(), "shop").phase)
                 self.awaited = {
                     key: number for key, number in self.awaited.items() if key != letter or number > call.number
                 }
             case calls.StageVolumes(plan):
                 self.staged.append(plan)
+            case calls.ListData() if letter in self.awaited:
+                awaited = {"shop_data": calls.AwaitedLog("shop", self.awaited[letter])}
+                return replace(report.get(calls.ListData), awaited=awaited)
             case calls.MeasureLog():
                 return self.length
         return None
@@ -193,6 +198,21 @@ def test_settings_that_etcd_does_not_know_of_are_released(database):
     database.deploy()
     assert (database.awaited, database.status().problems) == ({}, ())
     assert "MySQL in shop_more keeps the interval" in database.status().standby.verdict.evidence
+
+
+@pytest.mark.parametrize("keys", ["standby: 1h, synchronous: false", ""])
+def test_they_are_also_released_if_no_log_is_wanted(database, keys):
+    database.awaited = {"a": 2**40, "b": 1}  # that one is from before a failover
+    database.deploy(keys)
+    wait("commits that go on", SECONDS, lambda: "a" not in database.awaited, pause=0.5)
+    database.shop.ok("volume", "ls")
+    assert database.awaited == {"b": 1}
+
+
+def test_a_silent_database_hides_no_change_of_another(database):
+    database.deploy()
+    database.found = Survey(warnings=("PostgreSQL in shop_data has a flaw",), silent=("shop_more",))
+    wait("the interval", SECONDS, lambda: database.status().at_risk.startswith("changes since"), pause=1)
 
 
 def test_a_database_with_commits_that_do_not_wait_streams_without_the_promise(database):

@@ -387,9 +387,31 @@ def test_a_survey_names_what_is_outside_the_promise(pair):
     pair.sql("ALTER ROLE fast SET synchronous_commit = remote_apply")
     assert (pair.survey().servers, "remote_apply" in pair.survey().warnings[0]) == ((), True)
     pair.cut_power()
-    assert pair.survey().is_early
+    assert pair.survey().silent == (VOLUME,)
     pair.start(pair.data, "synchronous_standby_names=mine")
     assert "synchronous_standby_names of its own" in pair.survey().warnings[0]
+
+
+def test_a_survey_sees_that_a_user_has_let_commits_go_on(pair):
+    def reload_until(text):
+        pair.sql("SELECT pg_reload_conf()")
+        wait(text, SECONDS, lambda: text in (found := pair.survey()).warnings[0] and not found.servers, pause=0.1)
+
+    settings = (file := pair.data / "postgresql.conf").read_text()
+    pair.receive()
+    pair.require()
+    assert log_tasks.list_awaited() == {VOLUME: calls.AwaitedLog(SHOP, pair.number)}
+    file.write_text(settings)
+    reload_until("has lost the line")
+    log_tasks.release(calls.ReleaseLog(SHOP, pair.number))
+    pair.sql("ALTER SYSTEM SET synchronous_standby_names = ''")
+    reload_until("synchronous_standby_names of its own")
+
+
+def test_a_reload_ends_no_process_that_is_starting():
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as process:
+        postgres_servers.reload(Path(f"/proc/{process.pid}"))
+    assert process.returncode == 0
 
 
 def test_a_link_in_a_container_leads_to_no_socket_of_the_machine(tmp_path, monkeypatch):

@@ -30,6 +30,15 @@ def test_only_a_unit_with_a_standby_gets_it(unit_file):
     assert standby_mount.provide("shop", UNIT) == standby_mount.provide("shop", "") == []
 
 
+def test_a_unit_with_data_in_the_pool_gets_it_before_it_has_a_standby(unit_file):
+    unit_file.write_text("[X-Fleet]\nData=shop_data\n")
+    assert standby_mount.provide("shop", UNIT) == []
+    host.locate("/var/lib/flotilla/pool/shop/live-1").mkdir(parents=True)
+    assert [mount.target for mount in standby_mount.provide("shop", UNIT)] == [SETTINGS_MOUNT]
+    unit_file.write_text("[X-Fleet]\nSticky=true\n")
+    assert standby_mount.provide("shop", UNIT) == []
+
+
 @pytest.mark.usefixtures("unit_file")
 def test_only_a_stopped_postgresql_is_replaced_for_it():
     data = Mounted("/volume", "/data", "shop_data")

@@ -97,12 +97,12 @@ class Survey:
 
     :ivar notes: like ``warnings`` and ``partial`` as in :class:`CommitLog`
     :ivar awaited: the number of the log for which commits wait there; 0 if they do not
-    :ivar is_early: whether a database that may be able to stream does not answer yet
+    :ivar silent: the volumes with a database that may be able to stream, and does not answer
     """
 
     servers: tuple[Server, ...] = ()
     notes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     awaited: int = 0
-    is_early: bool = False
+    silent: tuple[str, ...] = ()
     partial: tuple[str, ...] = ()

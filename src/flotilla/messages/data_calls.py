@@ -41,11 +41,23 @@ class FoundVolume:
 
 
 @dataclass(frozen=True)
+class AwaitedLog:
+    """A log for which a database's commits wait."""
+
+    application: str
+    number: int
+
+
+@dataclass(frozen=True)
 class Inventory:
-    """All data of a machine. Its snapshots are the whole ones, the oldest first."""
+    """All data of a machine. Its snapshots are the whole ones, the oldest first.
+
+    :ivar awaited: by the names of volumes
+    """
 
     volumes: tuple[FoundVolume, ...] = ()
     snapshots: tuple[StoredSnapshot, ...] = ()
+    awaited: Mapping[str, AwaitedLog] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

@@ -41,6 +41,7 @@ from ..messages.volumes import OWNER_LABEL, UNRECORDED, VOLUME_NAME, Marker, is_
 from . import frozen, pool
 from .foreign_containers import is_foreign
 from .images import images
+from .log_tasks import list_awaited
 from .programs import output, reason, run
 from .received_logs import RECEIVER_LABEL
 from .storage import FOLDER_MARKERS, Storage, inspect_containers
@@ -91,7 +92,7 @@ def list_data(call: ListData) -> Inventory:
         found.append(FoundVolume(one.name, marker, one.is_empty(), size, owners.get(one.name, "")))
     frozen.reclaim()
     pool.reclaim()
-    return Inventory(tuple(found), snapshots)
+    return Inventory(tuple(found), snapshots, list_awaited())
 
 
 def _judge_port(claim: Claim) -> str:

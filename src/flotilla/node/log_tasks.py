@@ -52,10 +52,19 @@ def _has_settings(process: Path, application: str) -> bool:
         return False
 
 
-def _read_awaited(application: str) -> dict[Path, int]:
-    """Return the number of the log that each file of settings names."""
-    files = _locate_settings(application).glob("*.conf")
-    return {file: postgres_servers.read_number(file.read_text()) for file in files}
+def _read_awaited(application: str) -> dict[str, int]:
+    """Return the number of the log that each volume's file of settings names."""
+    numbers = {}
+    for file in (SETTINGS / application).glob("*.conf"):
+        with contextlib.suppress(FileNotFoundError):  # its log has just been released
+            numbers[file.stem] = postgres_servers.read_number(file.read_text())
+    return numbers
+
+
+def list_awaited() -> dict[str, calls.AwaitedLog]:
+    """Return the log for which commits wait on this machine, by the names of the volumes that have one."""
+    names = (folder.name for folder in SETTINGS.glob("*"))
+    return {volume: calls.AwaitedLog(name, number) for name in names for volume, number in _read_awaited(name).items()}
 
 
 def _reload(application: str) -> None:
@@ -89,6 +98,8 @@ def _describe_server(application: str, volume: str, folder: str) -> tuple[Server
         raise CtlError(
             f"its container is from before its standby could stream: run 'flotilla -p {application} restart' once"
         )
+    if _read_awaited(application).get(volume, description.awaited) != description.awaited:
+        raise CtlError("its postgresql.conf has lost the line by which commits wait: the cluster adds that again")
     owner, config = process.stat(), container["Config"]
     server = Server(
         *(
@@ -108,7 +119,7 @@ def _describe_server(application: str, volume: str, folder: str) -> tuple[Server
 
 def survey(call: calls.SurveyDatabases) -> Survey:
     servers: dict[str, Server] = {}
-    notes, warnings, partial, is_early = [], [], set[str](), False
+    notes, warnings, partial, silent = [], [], set[str](), set[str]()
     for storage in (one for one in map(Storage, call.volumes) if one.path):
         found = find_databases(storage.folder)
         for folder, kind in sorted(found.items()):
@@ -120,7 +131,7 @@ def survey(call: calls.SurveyDatabases) -> Survey:
                 server, lax_modes = _describe_server(call.application, storage.name, folder)
             except (_NotUpError, OSError) as error:
                 notes.append(f"{said} keeps the interval, as {error}")
-                is_early = True
+                silent.add(storage.name)
                 continue
             except CtlError as error:
                 warnings.append(f"a failover loses the last commits of {said}, as {error}")
@@ -133,7 +144,9 @@ def survey(call: calls.SurveyDatabases) -> Survey:
                 f"{said} can lose commits with synchronous_commit = {mode}: set it to on" for mode in lax_modes
             ]
     awaited = max(_read_awaited(call.application).values(), default=0)
-    return Survey(tuple(servers.values()), tuple(notes), tuple(warnings), awaited, is_early, tuple(sorted(partial)))
+    return Survey(
+        tuple(servers.values()), tuple(notes), tuple(warnings), awaited, tuple(sorted(silent)), tuple(sorted(partial))
+    )
 
 
 def _accept(listener: socket.socket, call: calls.ServeLog) -> socket.socket:
@@ -203,7 +216,7 @@ def release(call: calls.ReleaseLog) -> None:
     with received_logs.locked(call.application):
         for file in list_relays(call.application, call.number):
             relays.stop(file)
-        for file, number in _read_awaited(call.application).items():
+        for volume, number in _read_awaited(call.application).items():
             if number <= call.number:
-                file.unlink()
+                (_locate_settings(call.application) / f"{volume}.conf").unlink(missing_ok=True)
     _reload(call.application)

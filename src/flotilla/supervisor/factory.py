@@ -226,7 +226,8 @@ class Factory:
 
     async def _build_body(self, spec: ReplicaSpec, image: str, unit: str) -> Json:
         async with self._volumes.place(spec, image) if self._volumes else contextlib.nullcontext():
-            mounts = [*await self._provide_mounts(spec), *standby_mount.provide(spec.application, unit)]
+            mounts = await self._provide_mounts(spec)
+        mounts += standby_mount.provide(spec.application, unit)
         if any(one.volume and one.file for one in spec.project_files):
             mounts = volume_parts.name_file_volumes(spec, mounts, await self.engine.identify())
         own = await asyncio.to_thread(resolve.apply_client_settings, spec.config)

@@ -11,8 +11,9 @@ from __future__ import annotations
 import contextlib
 
 from ..common.layout import UNIT_FILES
-from ..common.unit.file import parse_unit, requirements
+from ..common.unit.file import Requirements, parse_unit, requirements
 from ..messages.commit_logs import SETTINGS_FOLDER, SETTINGS_MOUNT
+from ..messages.volumes import POOL_FOLDER
 from ..node.databases import postgres_servers
 from ..node.databases.signatures import find_databases
 from ..spec.container import Mount
@@ -20,16 +21,20 @@ from . import host
 from .inspection import Inspection
 
 
-def _has_standby(unit: str) -> bool:
+def _read_needs(unit: str) -> Requirements:
     try:
-        return bool(unit and requirements(unit, parse_unit(host.locate(f"{UNIT_FILES}/{unit}").read_bytes())).standby)
-    except FileNotFoundError:  # fleetd has not made it
-        return False
+        return requirements(unit, parse_unit(host.locate(f"{UNIT_FILES}/{unit}").read_bytes()))
+    except (FileNotFoundError, IsADirectoryError):  # fleetd has not made it, or the container is of no unit
+        return Requirements()
 
 
 def provide(application: str, unit: str) -> list[Mount]:
-    """Make the folder and return its mount, if a unit has a standby. Raises OSError."""
-    if not (application and _has_standby(unit)):
+    """Make the folder and return its mount, if a unit has a standby. Raises OSError.
+
+    One whose data are in the pool for their backups gets it too: nothing restarts that when it gets a standby.
+    """
+    needs, pool = _read_needs(unit), host.locate(f"{POOL_FOLDER}/{application}")
+    if not (application and (needs.standby or (needs.data and any(pool.glob("live-*"))))):
         return []
     host.locate(source := f"{SETTINGS_FOLDER}/{application}").mkdir(parents=True, exist_ok=True)
     host.locate(source).chmod(0o755)
@@ -40,7 +45,7 @@ def is_needed_by(container: Inspection) -> bool:
     """Whether a stopped container has to be replaced, as its database could not stream without the mount."""
     if container.pid or any(one.target == SETTINGS_MOUNT for one in container.mounts):
         return False
-    volumes = [one.source for one in container.mounts if one.volume] if _has_standby(container.unit) else []
+    volumes = [one.source for one in container.mounts if one.volume] if _read_needs(container.unit).standby else []
     with contextlib.suppress(OSError):  # its start says what is wrong with them
         return any(postgres_servers.NAME in find_databases(host.locate(source)).values() for source in volumes)
     return False

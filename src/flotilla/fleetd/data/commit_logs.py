@@ -148,9 +148,7 @@ class CommitLogs:
         if survey.awaited:  # from before a restore, or a restore of etcd
             await self._write(name, record, ended(replace(idle, number=max(record.number, survey.awaited)), BROKEN))
         elif not survey.servers:
-            await self._write(
-                name, record, replace(idle, reason="a database does not answer" if survey.is_early else "")
-            )
+            await self._write(name, record, replace(idle, reason="a database does not answer" if survey.silent else ""))
         elif not (situation.copy and situation.has_ready_standby):
             await self._write(name, record, replace(idle, reason=NO_STANDBY))
         else:
@@ -240,7 +238,7 @@ class CommitLogs:
         survey = await self._survey(name, situation)
         volumes = tuple(server.volume for server in survey.servers)
         # one that is too busy to answer streams on
-        if survey.awaited != record.number or (volumes != record.volumes and not survey.is_early):
+        if survey.awaited != record.number or {*volumes}.symmetric_difference(record.volumes) - {*survey.silent}:
             await self._end(name, record.number, "its databases have changed")
         elif volumes == record.volumes:
             self._tries.pop(name, None)

@@ -15,7 +15,8 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ... import etcd as e
-from ...messages.data_calls import ListData
+from ...messages.commit_logs import LogPhase
+from ...messages.data_calls import Inventory, ListData, ReleaseLog
 from ...messages.machine_calls import RemoveVolume
 from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.volume_calls import CheckVolumes, DiscardMove, InspectVolume, KeepAside
@@ -41,6 +42,7 @@ from ..leader.conflicts import Activity, awaits_backup, judge, judge_move
 from ..leader.promises import explain_silence, list_promisers
 from ..leader.records import ClusterRecords
 from . import inventory
+from .log_records import get_log
 from .status import Statuses
 from .users import RefusedError, Users
 
@@ -193,6 +195,8 @@ class VolumeStore:
         users = Users(records := await self.read_records())
         changed = inventory.list_changed(before, records)
         for machine in sorted(reports.keys() - again.keys()):
+            if failure := await self._release_forgotten_logs(records, machine, reports[machine].get(ListData)):
+                again[machine] = f"{records.host_name(machine)}: {failure}"
             found = inventory.reconcile(records, users, machine, reports[machine].get(ListData), changed, time.time())
             if not await self._correct(records, machine, found) or not found.is_complete:
                 again[machine] = ""
@@ -202,6 +206,18 @@ class VolumeStore:
                 records = newer
                 changed |= {one for one in inventory.list_changed(earlier, newer) if one.name not in own}
         return again
+
+    async def _release_forgotten_logs(self, records: ClusterRecords, machine: str, found: Inventory) -> str:
+        """Let commits go on that wait for a log which nobody would end, as after a restore of etcd; return a failure.
+
+        Those of a database that has been replaced by a failover must wait on.
+
+        :param records: from after the machine has answered, so that they have any log that was begun before
+        """
+        logs = {awaited for name, awaited in found.awaited.items() if (machine, name) in records.volumes}
+        over = (one for one in logs if get_log(records, one.application).phase is LogPhase.RELEASED)
+        calls = tuple(ReleaseLog(one.application, one.number) for one in over)
+        return (await self._ask(machine, MachineRequest(calls))).failure if calls else ""
 
     async def _correct(self, records: ClusterRecords, machine: str, found: inventory.Corrections) -> bool:
         """Write corrections. Returns False if a record has changed meanwhile."""

@@ -45,6 +45,8 @@ DESCRIBE = (
         'config_file', 'data_directory', 'unix_socket_directories', 'port', 'wal_level', 'max_wal_senders',
         'synchronous_standby_names')),
     'is_replica', pg_is_in_recovery(),
+    'is_overridden', EXISTS(SELECT FROM pg_settings WHERE name = 'synchronous_standby_names'
+        AND (source = 'command line' OR sourcefile LIKE '%/postgresql.auto.conf')),
     'commit_modes', ARRAY(SELECT current_setting('synchronous_commit')
         UNION SELECT lower(split_part(setting, '=', 2)) FROM pg_db_role_setting, unnest(setconfig) setting
         WHERE setting LIKE 'synchronous_commit=%'))"

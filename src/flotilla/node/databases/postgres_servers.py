@@ -76,8 +76,10 @@ def find_postmaster(data: Path) -> Path | None:
 
 def reload(process: Path) -> None:
     """Have a process read its settings. It needs no connection, of which waiting commits may have taken the last."""
-    with contextlib.suppress(ProcessLookupError):  # it has ended
-        os.kill(int(process.name), signal.SIGHUP)
+    with contextlib.suppress(ProcessLookupError, FileNotFoundError):  # it has ended
+        caught = int((process / "status").read_text().partition("SigCgt:")[2].split()[0], 16)
+        if caught >> signal.SIGHUP - 1 & 1:  # it would end one that has yet to read them, and those of initdb
+            os.kill(int(process.name), signal.SIGHUP)
 
 
 @dataclass(frozen=True)
@@ -87,12 +89,18 @@ class Description:
     settings: dict[str, str]
     is_replica: bool
     commit_modes: list[str]
+    is_overridden: bool
+    """Whether no file of ours could set synchronous_standby_names."""
 
     @classmethod
     def parse(cls, text: str) -> Description:
         """Raises ValueError."""
-        found = json.loads(text)
-        return cls(found["settings"], found["is_replica"], found["commit_modes"])
+        return cls(**json.loads(text))
+
+    @property
+    def awaited(self) -> int:
+        """The number of the log for which its commits wait; 0 if they do not."""
+        return read_number(self.settings["synchronous_standby_names"])
 
     @property
     def socket(self) -> str:
@@ -115,8 +123,8 @@ class Description:
             "postgresql.conf",
         ):
             return "its config_file is not that of its data directory: give your settings with -c"
-        if not _RECEIVER_NAME.fullmatch(settings["synchronous_standby_names"] or name_receiver(0)):
-            return "it has synchronous_standby_names of its own: remove that"
+        if self.is_overridden or settings["synchronous_standby_names"] not in ("", name_receiver(self.awaited)):
+            return "it has synchronous_standby_names of its own: remove that, also an empty one"
         if "remote_apply" in self.commit_modes:
             return "it has synchronous_commit = remote_apply, which would wait for ever: set it to on"
         return "" if self.socket.startswith("/") else "it has no socket: remove unix_socket_directories"
