@@ -13,9 +13,9 @@ from ..plugin_utils._application import ClusterAction, Values, parse_time
 from ...src.flotilla.client.applications import Cluster
 from ...src.flotilla.deploy.data_operations import Deadline, fetch_restore_plan, make_restore_request, run_operation
 from ...src.flotilla.deploy.reachability import await_addresses
-from ...src.flotilla.deploy.volumes import list_lost
+from ...src.flotilla.deploy.volumes import list_lost, matching
 from ...src.flotilla.messages.errors import CtlError
-from ...src.flotilla.messages.protection import VOLUME, RestorePlan
+from ...src.flotilla.messages.protection import LOG, VOLUME, RestorePlan
 from ...src.flotilla.messages.times import format_iso_time
 from ...src.flotilla.messages.volumes import VolumeStatus
 
@@ -30,6 +30,12 @@ def _is_restored(plan: RestorePlan, statuses: t.Sequence[VolumeStatus]) -> bool:
     """Whether all volumes of a plan have last been restored from its copy."""
     wanted = {(one.volume.id, one.volume.restored) for one in plan.volumes if not one.is_global}
     return bool(wanted) and wanted <= {(one.volume.id, one.volume.restored) for one in statuses}
+
+
+def _is_as_of(second: int, own: t.Sequence[VolumeStatus], application: str, names: t.Sequence[str]) -> bool:
+    """Whether these volumes, or without names all with a standby, have last been restored from a log to a second."""
+    groups = [matching(own, name, "", application) for name in names] or [[one for one in own if one.standby]]
+    return all({one.volume.restored for one in group} == {RestorePlan(LOG, time=second).title} for group in groups)
 
 
 class ActionModule(ClusterAction):
@@ -47,6 +53,9 @@ class ActionModule(ClusterAction):
         statuses = cluster.take_inventory().volumes
         own = [one for one in statuses if one.volume.application == name and not one.volume.copy_of]
         if own and not (is_chosen or list_lost(own)):
+            return unchanged
+        # the log may no longer reach the time that the data have got from it
+        if until and not (source or list_lost(own)) and _is_as_of(until, own, name, asked["volumes"]):
             return unchanged
         plan = fetch_restore_plan(cluster, request)
         if not (_repairs(plan, own) or (is_chosen and not _is_restored(plan, statuses))):

@@ -119,6 +119,12 @@ volumes:
     loses_no_commit:
       description: Whether a failover is proved to keep every acknowledged commit of its PostgreSQL.
       type: bool
+    recovery_windows:
+      description:
+        - The times to which its PostgreSQL can be restored or cloned to the second, the earliest first.
+        - Each has C(first) and C(last) in ISO 8601. C(last) is empty for the one that reaches until now.
+      type: list
+      elements: dict
     last_standby_copy:
       description: When its standby copy was made, in ISO 8601, or empty.
       type: str

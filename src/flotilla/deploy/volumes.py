@@ -72,6 +72,7 @@ def describe(status: VolumeStatus) -> dict[str, Any]:
         "standby": standby.host if standby.verdict.is_proved else "",
         "standby_verdict": standby.verdict.describe(),
         "loses_no_commit": standby.verdict.is_proved and volume.name in standby.lossless,
+        "recovery_windows": [window.describe() for window in status.windows],
         "last_standby_copy": format_iso_time(standby.time),
         "standby_verified": format_iso_time(verified.get(STANDBY, 0)),
         "verifications": {kind: verdict.describe() for kind, verdict in status.verified.items()},

@@ -10,14 +10,17 @@ in seconds since the epoch. ``docs/backups.md`` describes what users see.
 
 from __future__ import annotations
 
+import calendar
 import re
+import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from .recovery_windows import RecoveryWindow
 from .times import format_iso_time, time_text
 from .verdict import Finding, Verdict
-from .volumes import BACKUP, STANDBY, Volume, covers
+from .volumes import ASIDE, BACKUP, STANDBY, Volume, covers
 
 #: The kinds of operations beside BACKUP. CHECK reads a repository; MIGRATE repeats the migrations that data lack.
 RESTORE, CHECK, MIGRATE = "restore", "check", "migrate"
@@ -27,6 +30,8 @@ VERIFY = {STANDBY: "verify-standby", BACKUP: "verify-backup"}
 SNAPSHOT, STOP, LIVE = "snapshot", "stop", "live"
 #: What volumes are filled from, beside BACKUP, STANDBY and a new SNAPSHOT: other volumes, or a client's files.
 VOLUME, UPLOAD = "volume", "upload"
+#: And from an earlier snapshot of a standby machine, with its databases' log until a second.
+LOG = "log"
 #: How far a restore has come: its data lie beside the volumes; the records are those of the new data.
 STAGED, COMMITTED = "staged", "committed"
 #: In a machine's error for a volume with ``needs_files``, after its name.
@@ -191,11 +196,11 @@ class RestoredVolume:
 class RestorePlan:
     """Which volumes get their data from which copy: for a restore, for ``volume cp``, or for a clone.
 
-    :ivar origin: BACKUP, STANDBY, SNAPSHOT, VOLUME or UPLOAD
+    :ivar origin: BACKUP, STANDBY, LOG, SNAPSHOT, VOLUME or UPLOAD
     :ivar application: whose copy it is
     :ivar time: of the copy; 0 if it is not known, or now
     :ivar settings: for BACKUP, the name of the cluster's file with the repository and its password
-    :ivar snapshot: for STANDBY, its name, or "" for the newest
+    :ivar snapshot: for STANDBY, its name, or "" for the newest; for LOG, that of the one to begin with
     :ivar upload: for UPLOAD, the token under which the machine has the files
     :ivar left: names of lost volumes that the copy lacks, and for which services go on waiting
     :ivar lines: what it does and loses, a sentence each
@@ -235,6 +240,15 @@ class RestorePlan:
         """The names of those whose volumes it fills."""
         return {self.application, *(restored.volume.application for restored in self.volumes)}
 
+    @property
+    def second(self) -> int:
+        """That of its data, also if they were set aside; 0 if it is not known."""
+        label = re.search(rf"\.{ASIDE}([0-9]{{8}}T[0-9]{{6}})$", self.volumes[0].source.name)
+        try:
+            return int(self.time) or (calendar.timegm(time.strptime(label[1], "%Y%m%dT%H%M%S")) if label else 0)
+        except ValueError:  # a person has named a volume so
+            return 0
+
     def select(self, machine: str) -> RestorePlan:
         """Return the part that concerns the machine with this id."""
         own = tuple(restored for restored in self.volumes if restored.volume.machine == machine)
@@ -246,6 +260,8 @@ class RestorePlan:
         """What people call the copy, such as "the backup of 2026-12-20 03:30:00 UTC"."""
         if self.origin in (BACKUP, STANDBY):
             return f"the {'backup' if self.origin == BACKUP else 'standby copy'} of {time_text(self.time)}"
+        if self.origin == LOG:
+            return f"the standby's log until {time_text(self.time)}"
         titles = {SNAPSHOT: "a new snapshot", UPLOAD: "the files of this computer"}
         return titles.get(self.origin) or ", ".join(one.source.name for one in self.volumes)
 
@@ -256,10 +272,10 @@ class OperationRequest:
 
     :ivar application: "" for a copy to a ``destination``, whose application the cluster knows
     :ivar token: chosen by the client, so that a request that is sent twice is carried out once
-    :ivar origin: BACKUP, STANDBY, UPLOAD, or VOLUME with a ``source``; "" for the backup, or for the standby copy if
-        the data are lost and it is newer
+    :ivar origin: BACKUP, STANDBY, LOG, UPLOAD, or VOLUME with a ``source``; "" for the backup, for the standby copy if
+        the data are lost and it is newer, or with ``until`` for the log if the application has one
     :ivar source: a name from ``volume ls``
-    :ivar until: the time of the newest backup to take; 0 for any
+    :ivar until: the second to which the log leads, or the time of the newest backup to take; 0 for any
     :ivar volumes: the only ones to restore; empty for all
     :ivar destination: the one volume that gets the source or the upload
     :ivar machine: the id of the source's machine, or of the one for data whose own is away; "" for any
@@ -352,6 +368,7 @@ class Protection:
     :ivar unreadable: why ``repository`` could not be read for the last backup
     :ivar rewound: by the ids of the volumes that have gone back to an earlier backup than the newest, its time
     :ivar tried: the digest of the target and the dumps that the last backup has had
+    :ivar windows: by the ids of machines, the times that the logs there give
     """
 
     application: str
@@ -369,6 +386,7 @@ class Protection:
     unreadable: str = ""
     rewound: Mapping[str, float] = field(default_factory=dict)
     tried: str = ""
+    windows: Mapping[str, tuple[RecoveryWindow, ...]] = field(default_factory=dict)
 
     @property
     def has_new_target(self) -> bool:

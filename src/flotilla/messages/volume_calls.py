@@ -16,6 +16,7 @@ from typing import Any
 
 from ..common.unit.faults import ENGINE
 from .machine_requests import COPY_SECONDS, LOOK_SECONDS, SLOW_SECONDS, Call
+from .recovery_windows import RecoveryWindow
 from .volumes import Marker, StoredSnapshot, Volume
 
 _NOTHING: Mapping[str, Any] = MappingProxyType({})
@@ -285,12 +286,50 @@ class PromoteSnapshot(Call[None]):
 
 @dataclass(frozen=True)
 class DropSnapshots(Call[None]):
-    """Remove all snapshots and logs of an application, and copies that never became volumes."""
+    """Remove all snapshots and logs of an application, and copies that never became volumes.
+
+    :ivar keeps_windows: whether the logs stay, with the bases from which they give earlier times
+    """
 
     name = "drop-snapshots"
     seconds = SLOW_SECONDS
 
     application: str
+    keeps_windows: bool = False
+
+
+@dataclass(frozen=True)
+class WindowReport:
+    """The times that an application's logs on a machine give, the earliest first.
+
+    :ivar base: the snapshot from which a log leads to the second that was asked for, if one does
+    :ivar volumes: the names of the volumes that this log is of
+    """
+
+    windows: tuple[RecoveryWindow, ...] = ()
+    base: StoredSnapshot | None = None
+    volumes: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class SurveyWindows(Call[WindowReport]):
+    """Report an application's recovery windows, after removing what is too old or beyond the budget.
+
+    :ivar ids: of its volumes
+    :ivar synchronous: the number of the log that has every acknowledged commit from before ``now``; 0 if none has
+    :ivar second: for which to find the base; 0 for none
+    """
+
+    name = "survey-windows"
+    seconds = SLOW_SECONDS
+    empty = WindowReport()
+    blocking_faults = ()
+
+    application: str
+    ids: tuple[str, ...]
+    synchronous: int
+    now: float
+    second: int = 0
 
 
 @dataclass(frozen=True)

@@ -18,6 +18,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from ..common.unit.records import CANNOT
+from .recovery_windows import RecoveryWindow
 from .verdict import Verdict
 
 #: What the engines allow for a volume, or an absolute path without control characters.
@@ -329,6 +330,7 @@ class VolumeStatus:
     :ivar at_risk: what would be lost with its machine, in a few words
     :ivar problems: what is wrong with it or its copies, a sentence each
     :ivar awaits_backup: whether its move begins only when a backup has ended
+    :ivar windows: the times to which its database can go back, the earliest first
     """
 
     volume: Volume
@@ -344,6 +346,7 @@ class VolumeStatus:
     at_risk: str = ""
     problems: tuple[str, ...] = ()
     awaits_backup: bool = False
+    windows: tuple[RecoveryWindow, ...] = ()
 
     @property
     def is_lost(self) -> bool:

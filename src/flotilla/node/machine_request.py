@@ -233,6 +233,7 @@ DATA_FUNCTIONS: Mapping[type[Call[Any]], str] = {
     data.ReleaseLog: "log_tasks.release",
     data.ReceiveLog: "received_logs.receive",
     data.MeasureLog: "received_logs.measure",
+    volumes.SurveyWindows: "recovery_windows.survey",
 }
 
 

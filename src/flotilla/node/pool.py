@@ -6,8 +6,8 @@
 
 If ``POOL`` is not on btrfs already, a sparse file beside the engine's own volumes is mounted there. An application has
 ``POOL/NAME/live-*``, a subvolume with a folder for each of its volumes, so that one snapshot has them all from one
-moment, and read-only ``snapshot-*``. In the engine's folder of a volume, a link takes the place of its data. All
-functions raise CtlError and OSError.
+moment, and read-only ``snapshot-*`` and ``base-*``. In the engine's folder of a volume, a link takes the place of its
+data. All functions raise CtlError and OSError.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from .programs import output, reason, run
 POOL, UNIT = Path(POOL_FOLDER), Path("/etc/systemd/system", POOL_UNIT)
 #: Leads to the pool's file, so that the engine need not be asked for its folder each time.
 _IMAGE_LINK = POOL.with_suffix(".img")
-_SNAPSHOT, _HELD = "snapshot-", "held-"
+_SNAPSHOT, _HELD, _BASE = "snapshot-", "held-", "base-"
 #: Bytes of the pool's file without data from which it is trimmed, and the least seconds between two such times.
 WASTE, TRIM_SECONDS = 16 << 20, 120
 #: Bytes that are read ahead of a copy, in pieces that are not larger than the second.
@@ -88,6 +88,22 @@ class Snapshot:
     def write(self) -> None:
         """Store it beside the snapshot."""
         self.path.with_suffix(".json").write_text(json.dumps(codec.encode(self)))
+
+
+@dataclass(frozen=True)
+class Base(Snapshot):
+    """A copy of a snapshot, from which its log leads to later times: see :mod:`.recovery_windows`.
+
+    :ivar taken: a time by the clock of its databases at which the snapshot had been made
+    :ivar changed: the bytes that differ from the base before
+    """
+
+    taken: float = 0.0
+    changed: int = 0
+
+    @property
+    def path(self) -> Path:
+        return folder_of(self.content.application) / super().path.name.replace(_SNAPSHOT, _BASE, 1)
 
 
 def _is_there() -> bool:
@@ -221,6 +237,21 @@ def read_snapshots(application: str = "*") -> list[Snapshot]:
             if _is_whole(one.path) and all((one.path / folder).is_dir() for folder in one.folders.values()):
                 found.append(one)
     return found
+
+
+def read_bases(application: str = "*") -> list[Base]:
+    """Return the bases of an application, or of one after the other, the oldest first."""
+    found = []
+    for file in sorted(POOL.glob(f"{application}/{_BASE}*.json")):
+        with contextlib.suppress(FileNotFoundError, ValueError):  # as for a snapshot
+            found += [codec.decode(Base, json.loads(file.read_bytes()))] * file.with_suffix("").is_dir()
+    return found
+
+
+def delete_bases(application: str = "*", kept: Iterable[Base] = ()) -> None:
+    """Remove the bases of an application, or of all, but for some. Those without a readable file go too."""
+    for path in {one.with_suffix("") for one in POOL.glob(f"{application}/{_BASE}*")} - {base.path for base in kept}:
+        delete(path)
 
 
 def find_snapshot(application: str, name: str = "") -> Snapshot:

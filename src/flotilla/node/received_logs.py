@@ -50,7 +50,7 @@ _LOG = "log-"
 
 
 @dataclass(frozen=True)
-class _Origin:
+class Origin:
     """Where a log's database is in its volume, and the position at which the log begins."""
 
     folder: str
@@ -83,7 +83,8 @@ def list_relays(application: str, last: float = float("inf")) -> list[Path]:
     return [file for file in _locate_state(application).glob("*.relay") if int(file.name.split(".")[0]) <= last]
 
 
-def _locate(application: str, number: int) -> Path:
+def locate(application: str, number: int) -> Path:
+    """Return the folder of a log."""
     return pool.folder_of(application) / f"{_LOG}{number}"
 
 
@@ -186,7 +187,7 @@ def _accept(listener: socket.socket) -> socket.socket | None:
 
 
 def _receive_from(call: calls.ReceiveLog, server: Server) -> None:
-    log, (user, group) = _locate(call.application, call.number) / server.volume, map(int, server.user.split(":"))
+    log, (user, group) = locate(call.application, call.number) / server.volume, map(int, server.user.split(":"))
     log.mkdir(mode=0o700, parents=True)
     os.chown(log, user, group)
     with contextlib.ExitStack() as stack:
@@ -208,7 +209,7 @@ def _receive_from(call: calls.ReceiveLog, server: Server) -> None:
             relays.limit_silence(far, SILENCE)
             relays.start(locate_relay(call.application, call.number, server.volume), near, far)
         far.close()
-        origin = _Origin(server.folder, _await(lambda: postgres_wal.find_start(log), receiver))
+        origin = Origin(server.folder, _await(lambda: postgres_wal.find_start(log), receiver))
     (file := log.with_name(f"{log.name}.json")).write_text(json.dumps(codec.encode(origin)))
     output("sync", str(file), str(file.parent), str(file.parent.parent))
 
@@ -222,11 +223,11 @@ def receive(call: calls.ReceiveLog) -> None:
         _receive_from(call, server)
 
 
-def _list_logs(snapshot: pool.Snapshot, top: Path) -> Iterator[tuple[Path, _Origin, Path]]:
+def list_logs(snapshot: pool.Snapshot, top: Path) -> Iterator[tuple[Path, Origin, Path]]:
     """Yield each log that continues a snapshot, its origin, and its data directory in the snapshot or a copy of it."""
-    folder = _locate(snapshot.content.application, snapshot.content.log)
+    folder = locate(snapshot.content.application, snapshot.content.log)
     for file in sorted(folder.glob("*.json")):
-        origin = codec.decode(_Origin, json.loads(file.read_bytes()))
+        origin = codec.decode(Origin, json.loads(file.read_bytes()))
         yield file.with_suffix(""), origin, top / snapshot.get_folder(file.stem) / origin.folder
 
 
@@ -237,14 +238,14 @@ def add_to_copy(snapshot: pool.Snapshot, copy: Path, required: Collection[str]) 
     """
     added = set()
     try:
-        for log, origin, data in _list_logs(snapshot, copy):
-            # the failover states the snapshot's loss for a volume that is not required
+        for log, origin, data in list_logs(snapshot, copy):
             is_required = log.name in required
+            # the failover states the snapshot's loss for a volume that is not required
             with contextlib.nullcontext() if is_required else contextlib.suppress(CtlError):
                 damage = postgres_wal.find_damage(log, origin.start, data)
                 postgres_wal.add_log(log, origin.start, data, None if is_required else damage)
                 if is_required and damage is not None:
-                    raise CtlError(f"the log of {log.name} is damaged at {damage >> 32:X}/{damage & 0xFFFFFFFF:X}")
+                    raise CtlError(f"the log of {log.name} is damaged at {postgres_wal.format_position(damage)}")
                 added.add(log.name)
         if missing := set(required) - added:
             raise CtlError(f"the log of {min(missing)} is gone")
@@ -258,22 +259,28 @@ def add_to_copy(snapshot: pool.Snapshot, copy: Path, required: Collection[str]) 
 
 
 def prune(application: str, kept: Collection[int] = ()) -> None:
-    """Remove the logs, and the beginnings of logs, that no snapshot here has a use for.
+    """Remove the logs, and the beginnings of logs, that no snapshot or base here has a use for.
 
     :param kept: the numbers of logs that stay in any case
     """
     if not (folders := sorted(pool.folder_of(application).glob(f"{_LOG}*"))):
         return
-    oldest = {one.content.log: one for one in reversed(pool.read_snapshots(application))}
+    users = [*pool.read_snapshots(application), *pool.read_bases(application)]
+    oldest = {one.content.log: one for one in sorted(users, key=lambda one: one.content.name, reverse=True)}
     for folder in folders:
         if (number := int(folder.name.removeprefix(_LOG))) in oldest:
             with contextlib.suppress(CtlError, OSError, ValueError):  # the log only stays longer
-                for log, _origin, data in _list_logs(oldest[number], oldest[number].path):
+                for log, _origin, data in list_logs(oldest[number], oldest[number].path):
                     postgres_wal.trim(log, data)
         elif number not in kept and not _is_in_use(application, number, folder):
-            shutil.rmtree(folder)
+            shutil.rmtree(folder, ignore_errors=True)  # another request may be at it; what stays goes the next time
             for file in _locate_state(application).glob(f"{number}.*.relay"):
-                file.unlink()
+                file.unlink(missing_ok=True)
+
+
+def is_received(application: str, number: int, volume: str) -> bool:
+    """Whether more of a volume's log may arrive."""
+    return relays.is_running(locate_relay(application, number, volume))
 
 
 def _is_in_use(application: str, number: int, folder: Path) -> bool:
@@ -289,11 +296,17 @@ def remove(application: str) -> None:
         shutil.rmtree(folder)
 
 
+def measure_segments(folder: Path) -> list[tuple[float, int]]:
+    """Return when each file in the folder of a log was last written, and its size."""
+    found = []
+    for segment in folder.glob("*/*"):
+        with contextlib.suppress(FileNotFoundError):  # it has been completed or trimmed
+            found.append(((status := segment.lstat()).st_mtime, status.st_size))
+    return found
+
+
 def measure(call: calls.MeasureLog) -> int:
     pool.require_room(pool.POOL)
     snapshots = pool.folder_of(call.application).glob("snapshot-*.json")
-    since, total = max((file.stat().st_mtime for file in snapshots), default=0.0), 0
-    for segment in _locate(call.application, call.number).glob("*/*"):
-        with contextlib.suppress(FileNotFoundError):  # it has been completed or trimmed
-            total += found.st_size if (found := segment.lstat()).st_mtime > since else 0
-    return total
+    since = max((file.stat().st_mtime for file in snapshots), default=0.0)
+    return sum(size for written, size in measure_segments(locate(call.application, call.number)) if written > since)

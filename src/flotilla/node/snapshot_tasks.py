@@ -30,7 +30,7 @@ from typing import Any
 from ..messages import volume_calls as calls
 from ..messages.errors import CtlError
 from ..messages.volumes import Marker, Volume, format_aside_label, is_folder, size_text
-from . import direct_link, pool, received_logs, volume_tasks
+from . import direct_link, pool, received_logs, recovery_windows, volume_tasks
 from .programs import mesh_address, output, reason, run
 from .storage import Storage, StorageWithoutEngine
 from .supervisor import has_engine_fault
@@ -213,12 +213,12 @@ def send_snapshot(call: calls.SendSnapshot) -> dict[str, int]:
             volume_tasks.hand_over(storage, call.generations[storage.name], call.token)
         own = _prune(call)
         output("btrfs", "--quiet", "subvolume", "snapshot", "-r", str(subvolumes.pop()), str(path))
-        folders = {one.name: one.folder.name for one in storages}
+        folders, taken = {one.name: one.folder.name for one in storages}, time.time()
         pool.Snapshot(call.content, folders).write()
         if call.final:  # this machine is the standby from then on
             output("sync", str(path.with_suffix(".json")), str(path.parent))
         with _connect(call) as connection:
-            _say(connection, password=call.password, folders=folders, zstd=bool(shutil.which("zstd")))
+            _say(connection, password=call.password, folders=folders, taken=taken, zstd=bool(shutil.which("zstd")))
             theirs = _hear(connection)
             parent = max(set(own).intersection(theirs["snapshots"]), default="")
             options = ("-p", str(pool.snapshot_path(application, parent))) if parent else ()
@@ -282,6 +282,8 @@ def receive_snapshot(call: calls.ReceiveSnapshot) -> None:
             pool.delete(pool.snapshot_path(application, name))
             pool.trim()
             raise
+        with contextlib.suppress(CtlError, OSError):  # the copy is good anyway, and the next one makes the base
+            recovery_windows.keep(pool.Snapshot(call.content, said["folders"]), said.get("taken", 0.0))
         output("sync", "--file-system", str(folder))
 
 
@@ -323,7 +325,9 @@ def promote(call: calls.PromoteSnapshot) -> None:
 def drop_snapshots(call: calls.DropSnapshots) -> None:
     if (pool.POOL / call.application).exists() or pool.UNIT.exists():
         with _alone(call.application, create=False):
-            received_logs.remove(call.application)
+            if not call.keeps_windows:
+                recovery_windows.remove(call.application)
+                received_logs.remove(call.application)
             for name in pool.snapshots(call.application):
                 pool.delete(pool.snapshot_path(call.application, name))
             pool.delete(pool.folder_of(call.application) / _INCOMING)

@@ -18,9 +18,9 @@ from pathlib import Path
 
 from ..messages.data_calls import DiscardStaged, InstallVolumes, StageVolumes
 from ..messages.errors import CtlError
-from ..messages.protection import ARRIVED_EMPTY, SNAPSHOT, UPLOAD, VOLUME, RestoredVolume, RestorePlan
+from ..messages.protection import ARRIVED_EMPTY, LOG, SNAPSHOT, UPLOAD, VOLUME, RestoredVolume, RestorePlan
 from ..messages.volumes import BACKUP, BEFORE, STANDBY, Marker
-from . import pool, received_logs, volume_tasks
+from . import pool, received_logs, recovery_windows, volume_tasks
 from .backups import find_subvolume
 from .owners import adopt_owners, has_files
 from .programs import output
@@ -55,20 +55,32 @@ def discard_staged(call: DiscardStaged) -> None:
         _discard(call.plan)
 
 
+def _copy_subvolume(plan: RestorePlan, staged: Path) -> Mapping[str, str]:
+    """Make a writable snapshot with a plan's data, and return the folder of each volume in it."""
+
+    def copy(source: Path) -> None:
+        output("btrfs", "--quiet", "subvolume", "snapshot", str(source), str(staged))
+
+    if plan.origin == STANDBY:
+        copy((snapshot := pool.find_snapshot(plan.application, plan.snapshot)).path)
+        if plan.with_log:
+            received_logs.stop(plan.application)
+            received_logs.add_to_copy(snapshot, staged, ())
+        return snapshot.folders
+    if plan.origin == LOG:
+        copy((base := recovery_windows.find_base(plan.application, plan.snapshot)).path)
+        recovery_windows.roll_forward(base, staged, int(plan.time))
+        return base.folders
+    storages = [Storage(one.source.name) for one in plan.volumes]
+    for storage in storages:
+        volume_tasks.require_current(storage, 0, plan.application)
+    copy(find_subvolume(storages))
+    return {one.name: one.folder.name for one in storages}
+
+
 def _stage_snapshot(plan: RestorePlan) -> None:
     """Make a writable snapshot that has the plan's volumes under their new names, and nothing else."""
-    if plan.origin == STANDBY:
-        snapshot = pool.find_snapshot(plan.application, plan.snapshot)
-        source, folders = snapshot.path, snapshot.folders
-    else:
-        storages = [Storage(one.source.name) for one in plan.volumes]
-        for storage in storages:
-            volume_tasks.require_current(storage, 0, plan.application)
-        source, folders = find_subvolume(storages), {one.name: one.folder.name for one in storages}
-    output("btrfs", "--quiet", "subvolume", "snapshot", str(source), str(staged := _locate_subvolume(plan)))
-    if plan.origin == STANDBY and plan.with_log:
-        received_logs.stop(plan.application)
-        received_logs.add_to_copy(snapshot, staged, ())
+    folders = _copy_subvolume(plan, staged := _locate_subvolume(plan))
     entries, unused = [*staged.iterdir()], staged / "-unused"
     unused.mkdir()
     for entry in entries:
@@ -159,7 +171,7 @@ def stage_volumes(files: Mapping[str, str], call: StageVolumes) -> None:
     with volume_tasks.supersede(_name_subject(plan)), contextlib.ExitStack() as on_failure:
         _discard(plan)
         on_failure.callback(_discard, plan)
-        if plan.origin in (SNAPSHOT, STANDBY):
+        if plan.origin in (SNAPSHOT, STANDBY, LOG):
             _stage_snapshot(plan)
         elif plan.origin == BACKUP:
             _stage_backup(plan, Repository.from_settings(files[plan.settings]))

@@ -249,7 +249,9 @@ def _add_backup(parser: argparse.ArgumentParser) -> None:
 def _add_restore(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("volumes", nargs="*", metavar="VOLUME", help="default: all that the copy has")
     parser.add_argument(
-        "--time", default="", help="take the newest backup until then, such as yesterday, 3h or '2026-12-20 10:00'"
+        "--time",
+        default="",
+        help="such as 3h or '2026-12-20 10:00': that second if PostgreSQL has a standby, else the last backup by then",
     )
     parser.add_argument(
         "--from",

@@ -14,7 +14,7 @@ import re
 from aiohttp import web
 
 from ...common.unit.name import APPLICATION_NAME, quote
-from ...messages.protection import RESTORE, UPLOAD, VERIFY, VOLUME, OperationRequest
+from ...messages.protection import LOG, RESTORE, UPLOAD, VERIFY, VOLUME, OperationRequest
 from ...messages.volumes import BACKUP, STANDBY, MoveRequest, Volume, VolumeList, VolumeStatus
 from ...plan.render.files import name_backup_file
 from ...store.files import FileStore
@@ -50,7 +50,7 @@ def _check_operation(wanted: OperationRequest) -> None:
         raise ApiError(400, f"kind is {quote(wanted.kind)}: give one of {', '.join(kinds)}")
     if not re.fullmatch("[0-9a-f]{16}", wanted.token):
         raise ApiError(400, f"token is {quote(wanted.token)}: give 16 random hexadecimal digits")
-    if wanted.origin not in (origins := (VOLUME, UPLOAD) if wanted.destination else (BACKUP, STANDBY, VOLUME, "")):
+    if wanted.origin not in (origins := (VOLUME, UPLOAD) if wanted.destination else (BACKUP, STANDBY, LOG, VOLUME, "")):
         raise ApiError(400, f"origin is {quote(wanted.origin)}: give one of {', '.join(filter(None, origins))}")
     if not 0 <= wanted.until < 2**37:
         raise ApiError(400, f"until is {wanted.until}: give seconds since the epoch")

@@ -32,6 +32,7 @@ from ..leader.notices import Notice
 from ..leader.records import ClusterRecords
 from ..leader.verifications import judge_verification
 from .kept_copies import list_emptied_notices
+from .log_records import list_windows
 from .standby_verdict import describe_standby, list_standby_notices
 from .users import Users
 
@@ -144,6 +145,9 @@ class Statuses:
         verified = {kind: verdict for kind, verdict in verdicts.items() if verdict}
         backup, error = _judge_backup(volume, record, verified)
         may_be_left = bool(units) and all(users.units[name].needs.may_leave_data for name in units)
+        owner = own.application if (own := users.protection(volume)) else volume.application
+        windows = (one for one in list_windows(self._records, owner) if is_recorded and volume.name in one.volumes)
+        status = replace(status, windows=tuple(windows))
         return replace(
             status, standby=standby, verified=verified, backup=backup, backup_error=error, may_be_left=may_be_left
         )

@@ -25,6 +25,7 @@ from ...messages.volumes import STANDBY_RETRY, UNCHECKED, VOLUME_NAME, Marker, V
 from ...runtime.tasks import cancel_and_wait
 from ..leader.conflicts import Activity, judge
 from ..leader.loop import LeaderLoop
+from . import window_upkeep
 from .commit_logs import CommitLogs
 from .inventory import list_global_data
 from .kept_copies import is_snapshot
@@ -114,6 +115,7 @@ class VolumeUpkeep:
         if users and has_standby:
             yield from self._standby_work(users)
             yield from self._logs.list_work(users)
+            yield from window_upkeep.list_work(self._worker, users)
         yield from self._list_written_work()
         yield from self._list_inventory_work()
         for key, volume in list(records.volumes.items()):

@@ -246,7 +246,7 @@ class Worker:
         volumes = [replace(kept, name=f"{name}.{label}", copy_of=name) for name in names]
         await self._make_volumes(volumes, RestorePlan(STANDBY, copy.application, snapshot=copy.name, with_log=True))
         if len(names) == len(copy.generations):  # it may be damaged, so the next copy must not build on it
-            await self.call(copy.machine, DropSnapshots(copy.application))
+            await self.call(copy.machine, DropSnapshots(copy.application, keeps_windows=True))
             await self.store([StoredSnapshot(copy.application, copy.machine)])
         await self.amend(copy.key, lambda one: reduce(StoredSnapshot.without, names, one))
 

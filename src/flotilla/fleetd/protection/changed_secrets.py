@@ -9,15 +9,12 @@ were set aside, and of older backups. Only names, times and the random versions 
 
 from __future__ import annotations
 
-import calendar
 import re
-import time
 from collections.abc import Collection, Iterator
 from fnmatch import fnmatchcase
 
 from ...messages.protection import RestorePlan
 from ...messages.releases import ROLLED_BACK, Application, Release
-from ...messages.volumes import ASIDE
 from ...plan.data import own_data
 from ...plan.saved_secrets import PASSWORD, list_variables
 from ...plan.secrets import Secrets
@@ -27,15 +24,6 @@ from ..releases.secrets import SecretStore
 from ..releases.store import ReleaseStore
 
 _SECRET = re.compile("pass|pwd|secret|key", re.IGNORECASE)
-
-
-def find_time(plan: RestorePlan) -> int:
-    """Return the second of a plan's data; 0 if it is not known."""
-    label = re.search(rf"\.{ASIDE}([0-9]{{8}}T[0-9]{{6}})$", plan.volumes[0].source.name)
-    try:
-        return int(plan.time) or (calendar.timegm(time.strptime(label[1], "%Y%m%dT%H%M%S")) if label else 0)
-    except ValueError:  # a person has named a volume so
-        return 0
 
 
 def _list_versions(release: Release) -> dict[str, str]:
@@ -90,7 +78,7 @@ async def judge_secrets(
 
     :param saved: the names of the secrets that the copy holds, which are left out
     """
-    if not (plan.application and (moment := find_time(plan))):
+    if not (plan.application and (moment := plan.second)):
         return [], []
     earlier = [status for status in history.releases if status.created < moment and status.state != ROLLED_BACK]
     then = await store.release(history.name, earlier[-1].number) if earlier else None

@@ -17,6 +17,7 @@ from ...common.protocol import PROTOCOL
 from ...messages.data_calls import ListBackups, ReadSecrets
 from ...messages.machine_requests import MachineRequest
 from ...messages.protection import (
+    LOG,
     RESTORE,
     VERIFY,
     VOLUME,
@@ -39,12 +40,13 @@ from ...store.keys import Keys
 from ...store.model import RecordError, encode_record
 from ..data.users import RefusedError
 from ..data.volume_store import Ask, VolumeStore
+from ..data.window_upkeep import make_survey
 from ..data.work import WorkError, read_current
 from ..leader.conflicts import judge_operation
 from ..leader.records import ClusterRecords
 from ..releases.secrets import SecretStore
 from ..releases.store import ReleaseStore
-from . import clusters, restore_plan, returning_secrets
+from . import clusters, points_in_time, restore_plan, returning_secrets
 from .changed_secrets import judge_secrets
 from .restore_plan import Copy
 
@@ -140,8 +142,33 @@ class Requests:
         _release, deployment = await read_current(self._etcd, records, application)
         return await self._list(records, deployment, settings or deployment.backup_settings)
 
+    async def _find_second(
+        self, records: ClusterRecords, request: OperationRequest, deployment: Deployment, settings: str
+    ) -> Copy | None:
+        """Return the copy that gives the very second of a request; None if a backup was made in that second."""
+        name, second = deployment.name, int(request.until)
+        may_be_backup, newest = settings and not request.origin, records.get_protection(name).backup
+        if may_be_backup and newest and int(newest.time) == second:
+            return None
+        await asyncio.sleep(min(max(second + 1 - time.time(), 0), 1))  # the present second has to be over
+        now, records = time.time(), await self._volumes.read_records()
+        try:
+            return await points_in_time.find(self._ask, records, make_survey(records, name, now, second))
+        except RefusedError as error:
+            if not may_be_backup:
+                raise
+            with suppress(RefusedError):  # the restore that is advised says what is wrong with the repository
+                if second in (int(one.time) for one in (await self._list(records, deployment, settings)).backups):
+                    return None
+            raise RefusedError(f"{error}, or take the last backup before it with --from backup") from None
+
     async def _find_copy(self, records: ClusterRecords, request: OperationRequest, deployment: Deployment) -> Copy:
         settings = request.settings or deployment.backup_settings
+        is_exact = request.until and not request.origin and points_in_time.has_log(records, deployment.name)
+        if (is_exact or request.origin == LOG) and (
+            exact := await self._find_second(records, request, deployment, settings)
+        ):
+            return exact
         origin = request.origin or (
             BACKUP if request.until else restore_plan.choose_origin(records, deployment.name, bool(settings))
         )
@@ -182,7 +209,7 @@ class Requests:
             raise PlanError(str(error)) from None
         if copy.machine and records.is_gone(copy.machine):
             raise PlanError(f"that copy is on {records.host_name(copy.machine)}, which is not present: bring it back")
-        is_snapshot = copy.plan.origin == STANDBY
+        is_snapshot = copy.plan.origin in (STANDBY, LOG)
         volumes = (
             RestoredVolume(
                 Volume(volume, source.machine if request.origin == VOLUME else copy.machine or source.machine),

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from ...messages.protection import (
+    LOG,
     UPLOAD,
     VOLUME,
     Backup,
@@ -365,7 +366,7 @@ class _Planner:
             replaces = old.machine if old else new.machine * (new.key in self._records.found)
             # beside others it joins their subvolume later, so that their services need not stop
             joins = origin == UPLOAD or (self._request.destination and pooled != {name})
-            in_pool = origin == STANDBY or (name in pooled and not joins)
+            in_pool = origin in (STANDBY, LOG) or (name in pooled and not joins)
             yield self._mark_foreign(RestoredVolume(new, source, replaces, is_global, in_pool))
 
     def _list_left(self, volumes: Sequence[RestoredVolume]) -> list[Volume]:

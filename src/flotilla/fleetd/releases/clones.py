@@ -18,6 +18,7 @@ from ...plan.errors import PlanError
 from ...plan.isolation import name_service
 from ...plan.saved_secrets import PASSWORD
 from ...plan.secrets import Secrets
+from ...spec import secret_uses
 from ...spec.deployment import Deployment
 from ...spec.service import Service
 from ...store.model import INACTIVE
@@ -26,7 +27,6 @@ from ..data.volume_store import VolumeStore
 from ..data.work import Worker
 from ..leader.conflicts import Activity, judge
 from ..leader.records import ClusterRecords
-from ..protection.changed_secrets import find_time, list_changed_secrets
 from .observe import list_exited
 
 log = logging.getLogger(__name__)
@@ -72,7 +72,8 @@ def choose_copy(records: ClusterRecords, source: Deployment) -> RestorePlan:
 
 def warn_of_passwords(clone: str, copy: RestorePlan, secrets: Secrets, release: Release) -> Iterator[str]:
     """Yield a sentence for each password of a clone's source that is newer than a copy. Pure."""
-    changed = list_changed_secrets(secrets, release, None, moment) if (moment := find_time(copy)) else {}
+    used = {name for user, names in release.secrets.items() if user != secret_uses.BACKUP for name in names}
+    changed = (name for name, secret in secrets.secrets.items() if name in used and 0 < copy.second <= secret.time)
     for name in sorted(filter(PASSWORD.search, changed)):
         yield (
             f"the secret {name} has been set since these data were saved: if services cannot log in, give its earlier"

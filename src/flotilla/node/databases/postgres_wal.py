@@ -38,6 +38,13 @@ class Segment(NamedTuple):
         return self.start + self.size
 
 
+class Commit(NamedTuple):
+    """When a transaction was committed, in seconds since the epoch, and the position after its record."""
+
+    time: float
+    end: int
+
+
 def _open(path: Path) -> BinaryIO:
     if path.resolve() != path or not stat.S_ISREG(path.lstat().st_mode):
         raise CtlError(f"{path} is no plain file")
@@ -110,11 +117,8 @@ def _is_unwritten(record: wal_records.Record, segment: Segment) -> bool:
         return any(not any(os.pread(file.fileno(), _SECTOR - offset % _SECTOR, offset)) for offset in offsets)
 
 
-def find_damage(log: Path, start: int, data: Path) -> int | None:
-    """Return the position at which a data directory's recovery would stop before the end of its log, if any.
-
-    :param start: what :func:`find_start` has returned
-    """
+def _read_log(log: Path, start: int, data: Path) -> Iterator[wal_records.Record]:
+    """Yield the records that a data directory would recover; after them one without content if the log is damaged."""
     system, redo = _read_control(data)
     first = reached = max(start, redo)
     segments = [one for one in list_segments(log) if one.end > first]
@@ -128,9 +132,40 @@ def find_damage(log: Path, start: int, data: Path) -> int | None:
             with _open(segment.path) as file:
                 yield segment.start, file.read()
 
-    if wrong := wal_records.find_wrong_record(read(), first, system):
-        return None if _is_unwritten(wrong, segments[-1]) else wrong.start
-    return reached if segments and reached < segments[-1].end else None
+    for record in wal_records.read_intact(read(), first, system):
+        if record.content or not _is_unwritten(record, segments[-1]):
+            yield record
+        if not record.content:
+            return
+    if segments and reached < segments[-1].end:
+        yield wal_records.Record(reached, reached)
+
+
+def find_damage(log: Path, start: int, data: Path) -> int | None:
+    """Return the position at which a data directory's recovery would stop before the end of its log, if any.
+
+    :param start: what :func:`find_start` has returned
+    """
+    return next((record.start for record in _read_log(log, start, data) if not record.content), None)
+
+
+def format_position(position: int) -> str:
+    """Return a position in a log as PostgreSQL writes it."""
+    return f"{position >> 32:X}/{position & 0xFFFFFFFF:X}"
+
+
+def read_commits(log: Path, start: int, data: Path) -> Iterator[Commit]:
+    """Yield the commits that a data directory would recover from a log. Raises CtlError on getting to a damage."""
+    for record in _read_log(log, start, data):
+        if not record.content:
+            raise CtlError(f"the log of {log.name} is damaged at {format_position(record.start)}")
+        if (time := wal_records.read_commit_time(record.content)) is not None:
+            yield Commit(time, record.end)
+
+
+def name_last_segment(log: Path) -> str:
+    """Return a name that only grows with a log; "" for an empty one."""
+    return max((path.stem for path in log.iterdir() if _SEGMENT.fullmatch(path.name)), default="")
 
 
 def _is_part(received: bytes, own: bytes) -> bool:

@@ -19,6 +19,10 @@ PAGE = 8192
 _HEADER, _LONG_HEADER, _RECORD_HEADER = struct.Struct("=HHIQI4x"), struct.Struct("=QII"), 24
 _CONTINUES, _IS_LONG, _IS_REMOVABLE, _OVERWRITES = 1, 2, 4, 8
 _BATCH, _ONES = 1000, 0xFFFFFFFF
+# RM_XACT_ID (rmgrlist.h); XLOG_XACT_COMMIT and XLOG_XACT_COMMIT_PREPARED (xact.h); the year 2000, from which it counts.
+_TRANSACTIONS, _COMMITS, _EPOCH = 1, (0x00, 0x30), 946684800
+# XLR_BLOCK_ID_DATA_SHORT, and the sizes of what XLR_BLOCK_ID_ORIGIN and XLR_BLOCK_ID_TOPLEVEL_XID begin (xlogrecord.h).
+_SHORT_DATA, _SKIPPED = 255, {253: 3, 252: 5}
 
 
 def _shift_byte(remainder: int) -> int:
@@ -91,8 +95,8 @@ def _read_records(segments: Iterable[tuple[int, bytes]], first: int, system: int
                     offset = len(content) if is_switch else offset
 
 
-def find_wrong_record(segments: Iterable[tuple[int, bytes]], first: int, system: int) -> Record | None:
-    """Return the record at which a recovery would stop; None if that gets to the end of the last segment.
+def read_intact(segments: Iterable[tuple[int, bytes]], first: int, system: int) -> Iterator[Record]:
+    """Yield the records that a recovery would apply, and then without content the one at which it would stop, if any.
 
     :param segments: the position and the content of each, without a gap
     :param first: the position of a record or of a segment, at which to begin
@@ -101,5 +105,19 @@ def find_wrong_record(segments: Iterable[tuple[int, bytes]], first: int, system:
     records = _read_records(segments, first, system)
     while batch := list(islice(records, _BATCH)):
         if not _are_intact(batch):
-            return next(record for record in batch if not _are_intact([record]))
-    return None
+            wrong = next(record for record in batch if not _are_intact([record]))
+            yield from (*batch[: batch.index(wrong)], Record(wrong.start, wrong.end))
+            return
+        yield from batch
+
+
+def read_commit_time(content: bytes) -> float | None:
+    """Return the time in the record of a commit, in seconds since the epoch; None for any other record."""
+    if content[17] != _TRANSACTIONS or content[16] & 0x70 not in _COMMITS:
+        return None
+    # it names no block, and its data, which begin with the time, are its end
+    offset = _RECORD_HEADER
+    while content[offset] in _SKIPPED:
+        offset += _SKIPPED[content[offset]]
+    (size,) = struct.unpack_from("=B" if content[offset] == _SHORT_DATA else "=I", content, offset + 1)
+    return int(struct.unpack_from("=q", content, len(content) - size)[0]) / 1e6 + _EPOCH
