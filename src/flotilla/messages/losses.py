@@ -24,6 +24,8 @@ class LossKind(StrEnum):
     CERTIFICATE = "certificate"
     HISTORY = "history"
     SECRET = "secret"
+    VERSION = "version"
+    """A database would leave its major version, to which no rollback returns."""
 
 
 @dataclass(frozen=True)

@@ -26,6 +26,7 @@ from ..common.unit.claim import NO_CLAIMS, Claims
 from ..common.unit.option import UnitOption
 from ..common.unit.records import BUILT, FAILED_EARLIER
 from .connections import AddressReport
+from .database_calls import Upgrade
 from .origin import Origin
 from .protection import RestorePlan
 from .takeover import Takeover
@@ -150,6 +151,8 @@ class Release:
     :ivar origin: None if it has no compose file, or is from before protocol 4
     :ivar remove_history: for a removal, whether the earlier releases and the certificates go too
     :ivar spared: units with limited runs that it neither changes nor was asked for; it starts and awaits none of them
+    :ivar passwords: the units of the databases whose passwords change, each with the names of its changed secrets
+    :ivar upgrades: the databases whose data are converted before any unit changes
     """
 
     units: tuple[ReleaseUnit, ...] = ()
@@ -181,6 +184,8 @@ class Release:
     origin: Origin | None = None
     remove_history: bool = False
     spared: tuple[str, ...] = ()
+    passwords: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    upgrades: tuple[Upgrade, ...] = ()
 
     def leaves_down(self, unit: StoredUnit) -> bool:
         """Return whether a unit has ended for good, and is no work for this release."""
@@ -227,6 +232,7 @@ class ReleaseStatus:
     :ivar answered: the keys of the addresses that answered before it; None until they were tried
     :ivar addresses: what its addresses did when it was judged
     :ivar has_removed: whether it is a ``down`` that has ended
+    :ivar upgraded: the units of the databases that have come up with a later major version, and so keep that
     """
 
     number: int = 0
@@ -251,6 +257,7 @@ class ReleaseStatus:
     way_back: str = ""
     ends_early: bool = False
     has_removed: bool = False
+    upgraded: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         """Derive the verdict of a release that has not stayed up, and of one that protocol 2 has stored without any."""

@@ -11,16 +11,21 @@ import os
 import re
 import subprocess
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
+from ..common import codec
 from ..messages import database_calls as calls
 from ..messages.errors import CtlError
-from .databases import redis
+from ..plan.secrets import Secrets
+from .databases import postgres, redis
 from .databases.signatures import walk_folders
 from .programs import reason
 from .storage import Storage, StorageWithoutEngine
 from .supervisor import has_engine_fault
+
+#: Seconds for which a server that is up may still recover, or wait for its standby.
+PASSWORD_SECONDS = 300
 
 
 def _docker(deadline: float, *words: str, given: str = "") -> str:
@@ -79,3 +84,28 @@ def save(call: calls.SaveDatabases) -> dict[str, str]:
             why = redis.TOO_SLOW if isinstance(error, subprocess.TimeoutExpired) else error
             unsaved[name] = f"Redis in {name} goes back to its own last save, as {why}"
     return unsaved
+
+
+def _try_password(unit: str, logins: str, deadline: float) -> bool:
+    """Return whether a unit's server has got its password; not while it is still starting."""
+    if not (ids := _docker(deadline, "ps", "--quiet", f"--filter=label=flotilla.unit={unit}").split()):
+        return False
+    try:
+        _docker(deadline, "exec", "--interactive", ids[0], "sh", "-c", postgres.SET_PASSWORD, given=logins)
+    except CtlError as error:
+        if str(error) != postgres.NOT_READY:
+            raise
+        return False
+    return True
+
+
+def set_password(files: Mapping[str, str], call: calls.SetPassword) -> None:
+    """Raises CtlError. ``files`` has the texts of the cluster's files, by name."""
+    known = codec.decode(Secrets, json.loads(files[call.file])) if call.file else Secrets()
+    values = (own[name].value for own in (known.previous, known.secrets) for name in call.secrets if name in own)
+    logins, deadline = "".join(f"{value}\n" for value in values), time.monotonic() + PASSWORD_SECONDS
+    try:
+        while not _try_password(call.unit, logins, deadline):
+            time.sleep(0.2)
+    except subprocess.TimeoutExpired:
+        raise CtlError(f"it has not answered within {PASSWORD_SECONDS} s") from None

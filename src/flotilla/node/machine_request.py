@@ -226,6 +226,12 @@ DATA_FUNCTIONS: Mapping[type[Call[Any]], str] = {
     data.InstallVolumes: "staging.install_volumes",
     data.DiscardStaged: "staging.discard_staged",
     databases.SaveDatabases: "database_tasks.save",
+    databases.SetPassword: "database_tasks.set_password",
+    databases.ReadMajors: "upgrades.read_majors",
+    databases.CheckUpgrade: "upgrades.check",
+    databases.ConvertData: "upgrades.convert",
+    databases.InstallUpgrade: "upgrades.install",
+    databases.UndoUpgrade: "upgrades.undo",
     data.SurveyDatabases: "log_tasks.survey",
     data.ServeLog: "log_tasks.serve",
     data.RequireLog: "log_tasks.require",
@@ -246,7 +252,7 @@ def load_function(kind: type[Call[Any]]) -> Callable[..., object]:
 def _work_on_data(context: Context, call: Call[Any]) -> object:
     """Return the result of a call about data; its empty one after an error, of its own or of an earlier call."""
     function = load_function(type(call))
-    if isinstance(call, data.StageVolumes):
+    if isinstance(call, (data.StageVolumes, databases.SetPassword)):
         function = partial(function, context.files)
     elif call.files:
         from .restic import Repository

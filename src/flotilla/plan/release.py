@@ -301,6 +301,8 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
         seed=RestorePlan(),
         certificates=(),
         restarts=(),
+        passwords={},
+        upgrades=(),
         takeover=None,
         remove_files=(),
         remove_files_on_undo=(),

@@ -26,7 +26,7 @@ from .context import Context
 T = TypeVar("T")
 
 _SECONDS = 30.0
-_NOT_IN_HISTORY = ("token", "progress", "seen", "unobserved", "answered", "addresses", "has_removed")
+_NOT_IN_HISTORY = ("token", "progress", "seen", "unobserved", "answered", "addresses", "has_removed", "upgraded")
 
 
 def print_records(context: Context, records: Sequence[Mapping[str, object]], rows: Sequence[Sequence[object]]) -> None:

@@ -95,7 +95,7 @@ class ReturningSecrets:
     def __init__(self, files: FileStore, ask_machines: AskMachines) -> None:
         self._files, self._secrets = files, SecretStore(files)
         self._store = _ResumingStore(files)
-        self._admission = Admission(self._store, ask_machines)
+        self._admission = Admission(self._store, ask_machines, follows_data=True)
 
     async def _write(self, worker: Worker, plan: RestorePlan) -> None:
         saved = open_secrets(self._files, plan, await worker.call(plan.machines[0], make_call(plan)))

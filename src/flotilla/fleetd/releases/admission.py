@@ -10,6 +10,7 @@ that a large application does not delay the machine's lease.
 from __future__ import annotations
 
 import asyncio
+import functools
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -41,6 +42,7 @@ from ..leader.conflicts import Activity, Clearance, judge_release
 from ..leader.records import ClusterRecords
 from . import pieces, space, what_if
 from .clones import choose_copy, warn_of_passwords
+from .database_plans import add_database_steps
 from .forecasts import Forecaster, ForecastError
 from .secrets import SecretStore, to_stored
 from .store import ClusterView, ConflictError, MixedVersionsError, ReleaseStore
@@ -88,9 +90,17 @@ class Admission:
     Both may raise DeniedError, ConflictError, FileError, VersionError and EtcdError.
     """
 
-    def __init__(self, store: ReleaseStore, ask_machines: AskMachines, find_copy: FindCopy | None = None) -> None:
-        """:param find_copy: None for the leader's own requests, of which none names a copy"""
-        self._store, self._find_copy = store, find_copy
+    def __init__(
+        self,
+        store: ReleaseStore,
+        ask_machines: AskMachines,
+        find_copy: FindCopy | None = None,
+        follows_data: bool = False,
+    ) -> None:
+        """:param find_copy: None for the leader's own requests, of which none names a copy
+        :param follows_data: whether its releases only give services the passwords that their data have
+        """
+        self._store, self._find_copy, self._follows_data = store, find_copy, follows_data
         self._secrets = SecretStore(store.files)
         self._ask_machines = ask_machines
         self._forecaster = Forecaster()
@@ -300,6 +310,9 @@ class Admission:
             plan = await asyncio.to_thread(planner.plan_request, request, replace(known, reports=reports))
         if plan.changes and (request.deploy or request.scale) and not plan.refusals:
             plan = replace(plan, errors=await self._judge_shared_files(request, plan, known.state))
+        if plan.changes and not (plan.refusals or self._follows_data):
+            ask = functools.partial(self._ask, known.state.application.name, request)
+            plan = await add_database_steps(plan, request, known, prepared.files, self._secrets, ask)
         return plan if plan.refusals else await self._add_steps(plan, prepared, known)
 
     async def _judge_shared_files(

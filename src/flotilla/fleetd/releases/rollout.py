@@ -62,6 +62,7 @@ from ..data.volume_store import VolumeStore
 from ..data.work import Worker, WorkError, read_current
 from ..leader.loop import LeaderLoop
 from . import clones, history, removal, takeover, transition
+from .database_steps import STAYS_UPGRADED, DatabaseSteps
 from .judgement import Evidence, judge
 from .migration_copy import keep_copy
 from .observe import (
@@ -191,13 +192,18 @@ class Phase:
     def _make_watch(self, release: Release) -> Watch:
         return Watch(self._leader, self._ask, self._open_stream, self._application, self._status, release)
 
+    def _make_database_steps(self, release: Release) -> DatabaseSteps:
+        converge = partial(self._run_steps, release, done=set())
+        return DatabaseSteps(self._worker, self._name, release, self._status, converge, self._update)
+
     async def _deploy(self, release: Release) -> None:
         if release.undo_network.routes and release.network.routes and self._status.answered is None:
             await self._update(answered=await self._make_watch(release).list_answering())
         if error := await self._seed(release):
             await self._end(ROLLING_BACK, message=f"The clone has not got its data: {error}")
         elif failure := (
-            await self._converge(release, release.units, release.undo_network, release.network)
+            await self._make_database_steps(release).upgrade()
+            or await self._converge(release, release.units, release.undo_network, release.network)
             or await self._restart_outdated(release)
             or await self._serve_certificates(release)
         ):
@@ -260,6 +266,7 @@ class Phase:
         return await self._succeed(release, await watch.gather())
 
     async def _roll_back(self, release: Release) -> None:
+        release = await self._make_database_steps(release).prepare_rollback()
         records = self._leader.records
         unplaced = {name for name, unit in observe(records, records.units).units.items() if unit.has_no_place}
         unreached = {action.name for action in self._actions(release.undo) if action.kind == "none"}
@@ -268,6 +275,8 @@ class Phase:
         if failure := await self._converge(release, release.undo, release.network, release.undo_network):
             text = self._prepare_text(failure.text, release)
             return await self._end(FAILED, message=f"{self._status.message}. The rollback failed too: {text}")
+        if self._status.upgraded:
+            return await self._end(FAILED, message=f"{self._status.message.rstrip('.')}. {STAYS_UPGRADED}")
         if release.seed.volumes:
             await self._worker.discard(release.seed)
             await clones.remove_data(self._worker, self._name)
@@ -378,7 +387,7 @@ class Phase:
         """Store the units step by step, each step when the one before is up. ``done`` gets their names."""
         claims = {unit.name: unit.claims for unit in units if unit.state != "absent"}
         actions, spared = self._actions(units), {*release.spared} - list_pending(self._leader.records, self._name)
-        done.update(spared)
+        done.update(spared := spared.difference(release.passwords))
         for step in steps(one for one in actions if one.name not in spared):
             delay = max(release.timeout, START_SECONDS) * meets_running_update(self._leader.records, step)
             await self._store_units(release, step, claims)
@@ -386,7 +395,8 @@ class Phase:
             results = await asyncio.gather(*(self._start_again(*key, release.timeout) for key in failed))
             if failure := next(filter(None, results), None):
                 return failure
-            if failure := await self._wait(release, step, release.unplaced, done, delay):
+            failure = await self._wait(release, step, release.unplaced, done, delay)
+            if failure := failure or await self._make_database_steps(release).follow(step):
                 return failure
             done.update(action.name for action in step)
         return None

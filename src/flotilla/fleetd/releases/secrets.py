@@ -87,12 +87,13 @@ class SecretStore:
             for name, one in known.secrets.items()
         )
 
-    async def read_variables(self, service: Service) -> dict[str, str]:
-        """Return the variables of a release's service with their values."""
-        names = (path.removeprefix(f"{FILES}/") for path in service.environment_files if f"{ENVIRONMENT}@" in path)
-        lines = (
-            line for one in await self._files.read(names) for line in one.content.decode(errors="replace").split("\n")
-        )
+    async def read_variables(self, service: Service, pending: Mapping[str, str] | None = None) -> dict[str, str]:
+        """Return the variables of a release's service with their values. ``pending`` has files that are not stored."""
+        names = [path.removeprefix(f"{FILES}/") for path in service.environment_files if f"{ENVIRONMENT}@" in path]
+        texts = {name: pending[name] for name in names if pending and name in pending}
+        files = await self._files.read([name for name in names if name not in texts])
+        texts |= {file.name: file.content.decode(errors="replace") for file in files}
+        lines = (line for text in texts.values() for line in text.split("\n"))
         stored = dict(line.split("=", 1) for line in lines if "=" in line)
         plain = {name: value for name, value in stored.items() if not name.startswith(SECRET_PREFIX)}
         return plain | {name: reveal_secrets(str(value), stored) for name, value in service.environment.items()}

@@ -75,3 +75,21 @@ position=$(sql -c 'SELECT pg_current_wal_flush_lsn()')
 await "$1" "sync_state = 'sync' AND flush_lsn >= '$position'" 'its receiver does not catch up'
 """
 )
+NOT_READY = "it does not accept connections"
+# psql hashes the password, so no log or statistic of the server has it. Like initdb it takes the first line.
+#: Gives POSTGRES_USER the container's password. Its input has, on a line each, others that the socket may ask for.
+SET_PASSWORD = (
+    """command -v postgres >/dev/null || [ -e "${PGDATA:-}/PG_VERSION" ] || exit 0
+"""
+    + _CONNECT
+    + f"""[ -n "${{POSTGRES_PASSWORD:-}}" ] || exit 0
+export PGUSER="${{POSTGRES_USER:-postgres}}" PGPASSWORD="$POSTGRES_PASSWORD"
+pg_isready --quiet || {{ echo '{NOT_READY}' >&2; exit 1; }}
+until is_replica=$(sql -c 'SELECT pg_is_in_recovery()' </dev/null); do
+    IFS= read -r PGPASSWORD || exit 1
+done
+[ "$is_replica" = f ] || exit 0
+line=$(printf '%s\\n' "$POSTGRES_PASSWORD" | head -n 1)
+printf '%s\\n' "$line" "$line" | sql -c '\\password'
+"""
+)

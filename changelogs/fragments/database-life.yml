@@ -1,0 +1,9 @@
+---
+minor_changes:
+  - "secrets - a new value of the secret in ``POSTGRES_PASSWORD`` or ``POSTGRES_PASSWORD_FILE`` becomes the password in the database, and its clients are
+    replaced at once, ahead of migrations. A rollback gives the database the earlier one. The release is refused while the database is stopped."
+  - "deployments - an image with another major version of PostgreSQL is refused before anything stops. With ``--accept-loss version:SERVICE:MAJOR`` the
+    data are converted by the two images, and the old ones are set aside. That also works on a clone. See ``docs/database.md``."
+bugfixes:
+  - "standby, backups - Redis and Valkey without ``appendonly`` save before each snapshot, so a copy is as new as its time says. If one cannot, the verdict
+    says so."

@@ -1,0 +1,276 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Releases that change PostgreSQL's password or major version, on the cluster in memory."""
+
+import io
+import re
+import shlex
+import sys
+from dataclasses import replace
+
+import pytest
+from release_cluster import SECONDS
+from support import database_page as page
+from support.wait import wait
+
+from flotilla.etcd import Unreachable
+from flotilla.fleetd.releases.database_steps import DatabaseSteps
+from flotilla.messages import data_calls
+from flotilla.messages import database_calls as calls
+from flotilla.messages.machine_requests import Image
+from flotilla.messages.volumes import Marker, Volume
+
+DB, WEB, MIGRATE = "shop-db@1.service", "shop-web@1.service", "shop-migrate.service"
+ACCEPT = "--accept-loss=version:db:17"
+PLAIN = page.COMPOSE.partition("x-flotilla")[0]
+MIGRATING = PLAIN.replace(
+    "depends_on: [db]", "depends_on: {migrate: {condition: service_completed_successfully}}"
+).replace(
+    "  db:\n", "  migrate: {image: 'migrate:1', environment: {PASSWORD: '${DB_PASSWORD}'}, depends_on: [db]}\n  db:\n"
+)
+
+
+class Postgres:
+    """Plays the images ``postgres:N`` and their data.
+
+    :ivar data: by volume, the version of each folder
+    :ivar events: the calls that change something, each with the images that ran then
+    """
+
+    def __init__(self, shop, patch):
+        self.shop, self.cluster, self.events, self.failures = shop, shop.cluster, [], {}
+        self.data, self.asides, self.texts = {"shop_data": {".": 17}}, {}, []
+        self.cluster.volumes["a"] = {"shop_data"}
+        for tag in ("16", "17", "17.9", "18"):
+            folder = "/var/lib/postgresql" if tag == "18" else "/var/lib/postgresql/data"
+            image = Image(f"sha256:{tag}", content=tag.replace(".", "").ljust(64, "0"), ports=("5432/tcp",))
+            self.cluster.images[f"postgres:{tag}"] = replace(image, volumes=(folder,))
+        answer, pretend = self.cluster._answer, self.cluster._pretend
+        patch.setattr(self.cluster, "_answer", lambda *given: self._play(given[0], given[1], answer(*given)))
+        patch.setattr(self.cluster, "_pretend", lambda letter, call: self._play_data(call, pretend(letter, call)))
+
+    def _play_data(self, call, result):
+        if isinstance(call, data_calls.ListData):
+            found = (replace(one, marker=self.asides.get(one.name)) for one in result.volumes)
+            return replace(result, volumes=tuple(found))
+        if isinstance(call, data_calls.InstallVolumes) and not call.dry_run:
+            self.data |= {one.volume.name: self.data.get(one.source.name, {}) for one in call.plan.volumes}
+        return result
+
+    def _play(self, letter, call, report):
+        if isinstance(call, calls.ReadMajors):
+            majors = {name: int(re.search(r":(?:flotilla-)?(\d\d)", name)[1]) for name in call.images}
+            images = {
+                name: calls.ServerImage(major, f"/var/lib/postgresql/{'18/docker' if major == 18 else 'data'}")
+                for name, major in majors.items()
+            }
+            data = {name: self.data.get(name, {}) for name in call.volumes if name in self.cluster.volumes[letter]}
+            return report.with_result(calls.ReadMajors, calls.Majors(images, data))
+        if call.__module__ != calls.__name__ or isinstance(call, calls.SaveDatabases):
+            return report
+        active = {name: text for one in self.cluster.machines for name, text in one.systemd.active.items()}
+        self.texts.append(active)
+        images = (re.search(r"\nImage=(.*)", text) for text in active.values())
+        self.events.append((call.name, sorted(match[1] for match in images if match)))
+        if failure := self.failures.pop(call.name, ""):
+            return replace(report, errors=(failure,))
+        if isinstance(call, (calls.InstallUpgrade, calls.UndoUpgrade)):
+            self._exchange(letter, call)
+        return report
+
+    def _exchange(self, letter, call):
+        volume, old, new = call.upgrade.volume, call.upgrade.old, call.upgrade.new
+        assert volume in self.cluster.volumes[letter]
+        inside, aside = (new, old) if isinstance(call, calls.InstallUpgrade) else (old, new)
+        self.data |= {volume: {inside.folder: inside.number}, call.aside: {aside.folder: aside.number}}
+        if isinstance(call, calls.InstallUpgrade):
+            record = Volume(call.aside, "", call.application, used=True, id="1", copy_of=volume, label=call.label)
+            self.asides[call.aside] = Marker(1, record=record)
+            self.cluster.volumes[letter].add(call.aside)
+
+    def write(self, compose):
+        (self.shop.folder / "compose.yaml").write_text(compose)
+
+    def deploy(self, compose=PLAIN):
+        self.write(compose)
+        self.shop.ok("secret", "set", "DB_PASSWORD=the first one")
+        self.shop.ok("up")
+        statuses = self.cluster.api.volumes.statuses
+        wait("the record", SECONDS, lambda: any(one.volume.used for one in self.cluster.run(statuses())), pause=0.1)
+
+    def list_active(self):
+        return self.cluster.call(lambda: {k: v for one in self.cluster.machines for k, v in one.systemd.active.items()})
+
+    @property
+    def names(self):
+        return [name for name, _images in self.events]
+
+
+@pytest.fixture
+def postgres(shop, monkeypatch):
+    return Postgres(shop, monkeypatch)
+
+
+AS_FILE = (
+    MIGRATING.replace(
+        'POSTGRES_PASSWORD: "${DB_PASSWORD}"}', "POSTGRES_PASSWORD_FILE: /run/secrets/db}\n    secrets: [db]"
+    )
+    + "secrets: {db: {environment: DB_PASSWORD}}"
+)
+
+
+@pytest.mark.parametrize("compose", [MIGRATING, AS_FILE], ids=["variable", "file"])
+def test_the_password_changes_after_the_restart_and_clients_wait_for_no_migration(postgres, shop, compose):
+    postgres.deploy(compose)
+    before = postgres.list_active()
+    assert "password" in shop.ok("secret", "set", "DB_PASSWORD=the second one")
+    after, (then,) = postgres.list_active(), postgres.texts
+    assert (then[DB], then[WEB]) == (after[DB], before[WEB])
+    assert (after[DB] != before[DB], after[WEB] != before[WEB]) == (True, True)
+    units = postgres.cluster.run(postgres.cluster.store.release("shop", 2)).units
+    assert ([unit.after for unit in units if unit.name == WEB], units[-1].name) == ([(DB,)], MIGRATE)
+
+    assert "up to date" in shop.ok("up")
+    shop.ok("scale", "web=2")
+    assert postgres.names == ["set-password"]
+    shop.ok("rollback", "1", "--yes")
+    assert (postgres.names, postgres.texts[-1][DB]) == (["set-password"] * 2, before[DB])
+
+
+def test_a_rollback_gives_the_database_its_password_before_the_clients(postgres, shop):
+    postgres.deploy()
+    before = postgres.list_active()
+    postgres.failures["set-password"] = "no login"
+    assert "db-1 does not take its password: core-a: no login" in shop.refused("secret", "set", "DB_PASSWORD=second")
+    assert (postgres.names, postgres.texts[-1], postgres.list_active()) == (["set-password"] * 2, before, before)
+
+    postgres.write(PLAIN.replace("shop:1.4", "shop:bad"))
+    shop.cluster.fail("shop:bad")
+    shop.refused("up")
+    assert [texts[DB] == before[DB] for texts in postgres.texts[2:]] == [False, True]
+    assert postgres.list_active() == before
+
+
+def test_only_a_secret_changes_the_password_and_only_of_a_database_that_runs(postgres, shop):
+    postgres.write(PLAIN.replace("POSTGRES_USER: shop", "OTHER: '${OTHER}'"))
+    shop.ok("secret", "set", "OTHER=1")
+    for value in ("first", "of a developer"):
+        (shop.folder / ".env").write_text(f"DB_PASSWORD={value}\n")
+        shop.ok("up")
+    shop.ok("secret", "set", "OTHER=2")
+    shop.ok("secret", "set", "--from-env", "DB_PASSWORD")
+    shop.ok("up")
+    shop.ok("stop", "db")
+    assert "run 'flotilla start db'" in shop.refused("secret", "set", "DB_PASSWORD=second")
+    assert postgres.names == []
+    shop.ok("start", "db")
+    shop.ok("secret", "set", "DB_PASSWORD=second")
+    assert postgres.names == ["set-password"]
+
+
+@pytest.mark.parametrize(
+    ("compose", "words", "refusal"),
+    [
+        (page.edit(PLAIN), (), "same command with '--accept-loss version:db:17'"),
+        (page.edit(PLAIN), ("--new-volumes", "--accept-loss=version:db:16"), "from PostgreSQL 17 to 18"),
+        (page.edit(PLAIN), (ACCEPT, "--no-rollback"), "allow rollbacks"),
+        (PLAIN.replace(":17", ":18"), (ACCEPT,), "mount shop_data at /var/lib/postgresql in place of"),
+        (PLAIN.replace(":17", ":16"), (ACCEPT,), "on data of version 17, which cannot go back"),
+    ],
+    ids=["tag", "another loss", "no rollback", "folder", "earlier"],
+)
+def test_another_major_version_is_refused_before_anything_stops(postgres, shop, compose, words, refusal):
+    postgres.deploy()
+    postgres.write(compose)
+    assert refusal in " ".join(shop.refused("up", *words).split())
+    assert (shop.cluster.states(), postgres.events, shop.starts(DB)) == (["deployed"], [], 1)
+
+
+def test_a_minor_version_and_an_empty_volume_are_never_refused(postgres, shop):
+    postgres.deploy()
+    postgres.write(PLAIN.replace(":17", ":17.9"))
+    shop.ok("up")
+    postgres.write(page.edit(PLAIN).replace("data:", "fresh:"))
+    shop.ok("up", "--new-volumes")
+    assert (postgres.events, shop.cluster.running()[DB]) == ([], "postgres:18")
+
+
+def test_a_data_directory_of_the_users_own_needs_no_other_folder(postgres, shop):
+    postgres.data["shop_data"] = {"pg": 17}
+    postgres.deploy(compose := PLAIN.replace("POSTGRES_USER: shop", "PGDATA: /var/lib/postgresql/data/pg"))
+    postgres.write(compose.replace(":17", ":18"))
+    shop.ok("up", ACCEPT)
+    assert postgres.data["shop_data"] == {"pg": 18}
+
+
+def test_the_steps_of_the_page(postgres, shop, monkeypatch):
+    """Those with ``exec`` are run by test_postgres_life.py, and all on hosts by volumes/test_database_page.py."""
+
+    def follow(commands):
+        for command in (one for one in commands if " exec " not in one):
+            monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(b"0123456789abcdef\n")))
+            command = command.replace(
+                "shop_data.aside-TIME", min((one for one in postgres.asides if "shop" in one), default="")
+            )
+            words = shlex.split(command.rpartition("| ")[2])[1:]
+            shop.ok(*words)
+
+    postgres.write(page.COMPOSE)
+    follow(page.BRING_IN)
+    follow(page.CHANGE_PASSWORD)
+    postgres.write(page.edit(page.COMPOSE))
+    follow(page.UPGRADE[:1])
+    assert (postgres.data["rehearsal_data"], postgres.data["shop_data"]) == ({"18/docker": 18}, {".": 17})
+    follow(page.UPGRADE[1:])
+    old = ["postgres:17", "shop:1.4"]
+    steps = ["check-upgrade", "convert-data", "install-upgrade"]
+    assert postgres.events == [
+        ("set-password", old),
+        *((name, old) for name in steps),
+        *zip(steps, (old, [], []), strict=True),
+    ]
+    assert shop.cluster.running() == {DB: "postgres:18", WEB: "shop:1.4"}
+    assert "up to date" in shop.ok("up")
+    assert "which cannot go back" in " ".join(shop.refused("rollback", "--yes").split())
+    follow(page.GO_BACK)
+    assert (shop.cluster.running(), postgres.data["shop_data"]) == ({DB: "postgres:17", WEB: "shop:1.4"}, {".": 17})
+
+
+@pytest.mark.parametrize("failing", ["check-upgrade", "convert-data", "install-upgrade", "start"])
+def test_a_failure_leaves_the_old_version_running(postgres, shop, failing):
+    postgres.deploy()
+    before = postgres.list_active()
+    postgres.write(page.edit(PLAIN))
+    postgres.failures[failing] = "it says why"
+    shop.cluster.fail("postgres:18")
+    assert "it says why" in shop.refused("up", ACCEPT)
+    assert postgres.events[-1] == ("undo-upgrade", ["postgres:17", "shop:1.4"] if failing == "check-upgrade" else [])
+    assert (postgres.list_active(), postgres.data["shop_data"]) == (before, {".": 17})
+    assert shop.cluster.states() == ["deployed", "rolled-back"]
+
+
+def test_a_version_that_was_up_stays_when_a_client_fails(postgres, shop):
+    postgres.deploy()
+    postgres.write(page.edit(PLAIN).replace("shop:1.4", "shop:bad"))
+    shop.cluster.fail("shop:bad")
+    assert "keeps its new version" in " ".join(shop.refused("up", ACCEPT).split())
+    assert (shop.cluster.running(), postgres.names[-1]) == ({DB: "postgres:18", WEB: "shop:1.4"}, "install-upgrade")
+    postgres.write(page.edit(PLAIN))
+    shop.ok("up")
+
+
+def test_the_next_leader_stops_no_database_that_has_its_new_version(postgres, shop, monkeypatch):
+    postgres.deploy()
+    postgres.write(page.edit(PLAIN))
+    follow, broken = DatabaseSteps.follow, []
+
+    async def break_once(steps, step):
+        if not broken and any(action.name == WEB and action.state == "launched" for action in step):
+            broken.append(True)
+            raise Unreachable("the phase begins anew")
+        return await follow(steps, step)
+
+    monkeypatch.setattr(DatabaseSteps, "follow", break_once)
+    shop.ok("up", ACCEPT)
+    assert (broken, postgres.names.count("convert-data"), shop.starts(DB)) == ([True], 1, 2)
