@@ -13,9 +13,13 @@ import pytest
 from release_cluster import SECONDS
 from support import conda
 from support.wait import wait
+from test_operations import BACKUP, await_first_backup
 
+from flotilla.common.protocol import PROTOCOL
+from flotilla.fleetd.data.work import Worker
 from flotilla.messages.database_calls import SaveDatabases
 from flotilla.messages.errors import CtlError
+from flotilla.messages.volumes import Volume
 from flotilla.node import database_tasks
 from flotilla.node.databases import redis
 
@@ -152,3 +156,69 @@ def test_a_slow_server_holds_up_no_snapshot(monkeypatch, tmp_path):
         database_tasks, "_list_servers", lambda _names: [("queue", redis.Server(tmp_path, ("-s", "s")))]
     )
     assert database_tasks.save(SaveDatabases(("queue",)))["queue"].endswith(redis.TOO_SLOW)
+
+
+WHY = "Redis in shop_data goes back to its own last save, as it says why"
+
+
+@pytest.fixture
+def unsaved(shop, monkeypatch):
+    """What machines answer. It notes their saves among the cluster's tasks."""
+    answers, answer = {}, shop.cluster._answer
+
+    def play(letter, call, report):
+        if isinstance(call, SaveDatabases):
+            shop.cluster.tasks.append((letter, call.name, False))
+            return report.with_result(SaveDatabases, dict(answers))
+        return answer(letter, call, report)
+
+    monkeypatch.setattr(shop.cluster, "_answer", play)
+    shop.cluster.volumes["a"] = {"shop_data", "shop_more"}
+    return answers
+
+
+def deploy(shop, ours):
+    services = {"db": {"image": "db", "volumes": ["data:/data", "more:/more"]}}
+    file = {"name": "shop", "services": services, "volumes": {"data": None, "more": None}, "x-flotilla": ours}
+    (shop.folder / "compose.yaml").write_text(json.dumps(file))
+    return " ".join(shop.ok("up").split())
+
+
+def list_tasks(shop, *names):
+    return [name for _letter, name, _is_last in shop.cluster.tasks if name in names]
+
+
+def test_each_standby_copy_follows_a_save_and_shows_no_time_that_its_data_lack(shop, unsaved):
+    def read(name="shop_data"):
+        return next(one for one in shop.cluster.run(shop.cluster.api.volumes.statuses()) if one.volume.name == name)
+
+    unsaved["shop_data"] = WHY
+    assert WHY in deploy(shop, {"db": {"standby": "10s"}})
+    assert list_tasks(shop, "save-databases", "send-snapshot")[:2] == ["save-databases", "send-snapshot"]
+    assert (read().standby.verdict.is_proved, WHY in read().standby.verdict.evidence) == (True, True)
+    assert read().at_risk.startswith("changes since its database's last save (standby on")
+    assert read("shop_more").at_risk.startswith("changes since 20")
+    unsaved.clear()
+    wait("the next copy", SECONDS, lambda: read().at_risk.startswith("changes since 20"), pause=0.5)
+    assert read().problems == ()
+
+
+def test_a_machine_of_an_earlier_version_is_asked_for_no_save():
+    presence = {"a": SimpleNamespace(protocol=PROTOCOL - 1), "b": SimpleNamespace(protocol=PROTOCOL)}
+    worker = Worker(SimpleNamespace(records=SimpleNamespace(presence=presence)), None, None)
+    assert [worker.list_saves(machine, [Volume("data", machine)]) for machine in "ab"] == [
+        [],
+        [SaveDatabases(("data",))],
+    ]
+
+
+def test_a_backup_follows_a_save_and_says_what_has_not_saved(shop, unsaved):
+    unsaved["shop_data"] = WHY
+    deploy(shop, {"backup": BACKUP})
+    await_first_backup(shop)
+    assert list_tasks(shop, "save-databases", "freeze-volumes") == ["save-databases", "freeze-volumes"]
+    assert WHY in " ".join(shop.ok("backup").split())
+    assert (shop.cluster.backups[-1].verdict.is_proved, WHY in shop.cluster.backups[-1].verdict.evidence) == (
+        True,
+        True,
+    )

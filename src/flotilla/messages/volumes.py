@@ -223,6 +223,7 @@ class StoredSnapshot:
     :ivar files: how many each volume has in it, by name; they are counted up to a thousand
     :ivar emptied: when each volume has last lost most of its files, if it ever has, in seconds since the epoch
     :ivar log: the number of the commit log that continues it on the standby machine; 0 if none does
+    :ivar unsaved: by name, the volumes whose database had newer data in memory, each with a sentence and the fix
     """
 
     application: str
@@ -241,6 +242,7 @@ class StoredSnapshot:
     files: Mapping[str, int] = field(default_factory=dict)
     emptied: Mapping[str, float] = field(default_factory=dict)
     log: int = 0
+    unsaved: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def key(self) -> tuple[str, str]:
@@ -301,6 +303,7 @@ class StandbyStatus:
     :ivar warning: what makes it worth less, such as a standby in the same zone
     :ivar is_pending: whether a copy, a check or a move is due, for which a client may wait
     :ivar lossless: the volumes of which a failover would lose no acknowledged commit
+    :ivar unsaved: those whose data in the copy are older than ``time``
     """
 
     host: str = ""
@@ -310,6 +313,7 @@ class StandbyStatus:
     warning: str = ""
     is_pending: bool = False
     lossless: tuple[str, ...] = ()
+    unsaved: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

@@ -17,7 +17,6 @@ from pathlib import Path
 from ..common import codec
 from ..messages import database_calls as calls
 from ..messages.errors import CtlError
-from ..plan.secrets import Secrets
 from .databases import postgres, redis
 from .databases.signatures import walk_folders
 from .programs import reason
@@ -80,7 +79,7 @@ def save(call: calls.SaveDatabases) -> dict[str, str]:
     for name, server in _list_servers(call.volumes):
         try:
             _save(server, deadline)
-        except (CtlError, OSError, subprocess.TimeoutExpired) as error:
+        except (CtlError, OSError, ValueError, subprocess.TimeoutExpired) as error:
             why = redis.TOO_SLOW if isinstance(error, subprocess.TimeoutExpired) else error
             unsaved[name] = f"Redis in {name} goes back to its own last save, as {why}"
     return unsaved
@@ -101,6 +100,8 @@ def _try_password(unit: str, logins: str, deadline: float) -> bool:
 
 def set_password(files: Mapping[str, str], call: calls.SetPassword) -> None:
     """Raises CtlError. ``files`` has the texts of the cluster's files, by name."""
+    from ..plan.secrets import Secrets  # each snapshot loads this module
+
     known = codec.decode(Secrets, json.loads(files[call.file])) if call.file else Secrets()
     values = (own[name].value for own in (known.previous, known.secrets) for name in call.secrets if name in own)
     logins, deadline = "".join(f"{value}\n" for value in values), time.monotonic() + PASSWORD_SECONDS

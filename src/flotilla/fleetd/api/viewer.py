@@ -180,7 +180,7 @@ RESOURCES: dict[str, Filter | None] = {
             volume=_VOLUME,
             windows=_record("first last volumes"),
             standby=_record(
-                "host time is_pending lossless",
+                "host time is_pending lossless unsaved",
                 verdict=_record("finding time", evidence=_hide),
                 error=_hide,
                 warning=_hide,

@@ -146,7 +146,8 @@ def judge_standby(own: Protected, users: Users, records: ClusterRecords) -> Verd
     if doubt := _find_doubt(own, copy, records):
         return Verdict(Finding.UNKNOWN, doubt, copy.time)
     evidence = f"{records.host_name(copy.machine)} has a copy, and has passed its check"
-    return Verdict(Finding.PROVED, "; ".join([evidence, *_describe_commits(own, users, records)]), copy.time)
+    details = (*_describe_commits(own, users, records), *copy.unsaved.values())
+    return Verdict(Finding.PROVED, "; ".join([evidence, *details]), copy.time)
 
 
 def judge_standbys(records: ClusterRecords) -> dict[str, Verdict]:
@@ -191,9 +192,9 @@ def describe_standby(own: Protected, users: Users, records: ClusterRecords) -> S
     is_due = is_outdated(own, copy, records) or is_displaced(own, users, records)
     awaits_log = is_on_its_way(get_log(records, own.application), describe_situation(own.application, users, records))
     is_pending = is_moving or is_due or awaits_log or copy.obstacle == UNCHECKED
-    warning = "; ".join(filter(None, [copy.warning, *_list_log_warnings(own, users, records)]))
+    warning = "; ".join(filter(None, [copy.warning, *copy.unsaved.values(), *_list_log_warnings(own, users, records)]))
     host, lossless = records.host_name(copy.machine), list_lossless(own, users, records)
-    return StandbyStatus(host, copy.time, verdict, error, warning, is_pending, lossless)
+    return StandbyStatus(host, copy.time, verdict, error, warning, is_pending, lossless, tuple(copy.unsaved))
 
 
 def list_standby_notices(records: ClusterRecords) -> Iterator[Notice]:

@@ -66,12 +66,13 @@ def _describe_risk(status: VolumeStatus) -> str:
         return "this copy"
     if standby.verdict.is_proved and status.volume.name in standby.lossless:
         return f"no commit (standby on {standby.host})"
+    since = "its database's last save" if status.volume.name in standby.unsaved else time_text(standby.time)
     if standby.verdict.is_proved:
-        return f"changes since {time_text(standby.time)} (standby on {standby.host})"
+        return f"changes since {since} (standby on {standby.host})"
     if standby.time > status.backup and not status.verified.get(STANDBY, Verdict()).has_failed:
         is_open = standby.verdict.evidence and not standby.verdict.has_failed
         failover = "failover not proved" if is_open else "no failover"
-        return f"changes since {time_text(standby.time)} (copy on {standby.host}, {failover})"
+        return f"changes since {since} (copy on {standby.host}, {failover})"
     return f"changes since {time_text(status.backup)} (backup)" if status.backup else "everything"
 
 

@@ -18,9 +18,11 @@ from typing import Any, TypeVar
 
 from ... import etcd as e
 from ...common.network import Peer
+from ...common.protocol import PROTOCOL
 from ...common.reserved_ports import REPLICA_PORTS
 from ...common.unit.faults import NETWORK
 from ...messages.data_calls import DiscardStaged, InstallVolumes, StageVolumes
+from ...messages.database_calls import SaveDatabases
 from ...messages.errors import VersionError
 from ...messages.machine_requests import Call, MachineReport, MachineRequest
 from ...messages.protection import RestoredVolume, RestorePlan, SavedVolume
@@ -145,6 +147,11 @@ class Worker:
     async def call(self, machine: str, call: Call[T]) -> T:
         """Return a machine's result of one call."""
         return (await self.request(machine, call)).get(type(call))
+
+    def list_saves(self, machine: str, volumes: Iterable[Volume]) -> list[SaveDatabases]:
+        """Return the call that goes before a snapshot of running services; none for a machine of an earlier version."""
+        present = self.leader.records.presence.get(machine)
+        return [SaveDatabases(tuple(one.name for one in volumes))] if present and present.protocol == PROTOCOL else []
 
     async def write_off(self, machine: str, applications: Collection[str]) -> None:
         """Forget a machine's promisers for these applications, if it and they count as switched off."""
@@ -292,7 +299,10 @@ class Worker:
         if ends := find_direct_peers(self.leader.records, own.machine, target):
             send, receive = replace(send, direct=ends[1]), replace(receive, direct=ends[0])
         more = [replace(then, snapshot=snapshot)] if then else []
-        sent, _received = await run_together(self.request(own.machine, send), self.request(target, receive, *more))
+        saves = [] if then else self.list_saves(own.machine, own.volumes)
+        sending = self.request(own.machine, *saves, send)
+        sent, _received = await run_together(sending, self.request(target, receive, *more))
+        content = replace(content, unsaved=dict(sent.get(SaveDatabases)))
         files = sent.get(SendSnapshot)
         content = replace(
             content, files=files, emptied=date_emptyings(own.volumes, self.snapshot(own.machine, name), files)

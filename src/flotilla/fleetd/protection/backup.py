@@ -163,6 +163,16 @@ async def _resume(run: Run) -> None:
         await run.note(error=str(error))
 
 
+async def _save_databases(run: Run, calls: Mapping[str, SaveVolumes]) -> dict[tuple[str, str], str]:
+    """Have databases write what they have only in memory. Returns by machine and volume why some have not."""
+    saves = {machine: save for machine, call in calls.items() for save in run.worker.list_saves(machine, call.volumes)}
+    answers = await _ask_all(run, saves, _list_volumes(calls))
+    unsaved = {(machine, name): why for machine, own in answers.items() for name, why in own.items()}
+    if (warnings := tuple(f"warning: {why}" for why in unsaved.values())) != run.operation.result:
+        await run.note(result=warnings)
+    return unsaved
+
+
 async def _save_parts(run: Run, calls: Mapping[str, SaveVolumes], at_rest: Collection[str] = ()) -> Backup:
     """Have the machines save their data. What was paused runs again before that, unless it has to be read at rest.
 
@@ -175,6 +185,7 @@ async def _save_parts(run: Run, calls: Mapping[str, SaveVolumes], at_rest: Colle
     rests = method == STOP or bool(at_rest)
     history, is_paused = run.records.applications.get(run.name), bool(run.operation.stopped)
     backup = Backup(time.time(), method, (), history.base[1] if history else 0, list_applied(run.records, run.name))
+    unsaved = await _save_databases(run, calls)
     if method != LIVE and (await _freeze(run, calls, prepared) or not rests):
         await _resume(run)
     await run.note(progress="Saving the data")
@@ -182,6 +193,12 @@ async def _save_parts(run: Run, calls: Mapping[str, SaveVolumes], at_rest: Colle
     await _resume(run)
     if not (volumes := tuple(one for part in parts for one in part.volumes)):
         raise WorkError("none of its volumes exists yet: see 'flotilla ps'")
+    volumes = tuple(
+        replace(one, verdict=replace(one.verdict, evidence=f"{one.verdict.evidence}; {why}"))
+        if one.verdict and (why := unsaved.get((one.machine, one.name)))
+        else one
+        for one in volumes
+    )
     is_live = not rests and any(part.method == LIVE for part in parts)
     method = LIVE if is_live else STOP if is_paused or rests else SNAPSHOT
     return replace(backup, method=method, volumes=volumes, local_to=max(part.local_to for part in parts))
@@ -304,7 +321,8 @@ async def make_backup(run: Run) -> None:
         backup.local_to
     )
     await run.note(
-        result=(*result, *(f"warning: {text}" for text in (warning, sharing) if text)), verdict=backup.verdict
+        result=(*result, *run.operation.result, *(f"warning: {text}" for text in (warning, sharing) if text)),
+        verdict=backup.verdict,
     )
 
 
