@@ -11,13 +11,15 @@ from release_cluster import SECONDS
 from support.wait import wait
 
 from flotilla.fleetd.data.commit_logs import LONG_LOG
-from flotilla.fleetd.data.log_records import get_log
+from flotilla.fleetd.data.log_records import describe_situation, get_log
+from flotilla.fleetd.data.log_rule import Step, choose_step
+from flotilla.fleetd.data.users import Users
 from flotilla.fleetd.protection.restore_plan import choose_origin
 from flotilla.messages import data_calls as calls
 from flotilla.messages.commit_logs import LogPhase, Server, Survey
 from flotilla.messages.protection import Backup, Protection
 from flotilla.messages.volume_calls import PromoteSnapshot, SendSnapshot
-from flotilla.messages.volumes import STANDBY
+from flotilla.messages.volumes import STANDBY, Volume
 
 SERVER = Server("shop_data", ".", "id", "shop-db@1.service", "70:70", "/bin", "/socket", "/postgresql.conf")
 
@@ -209,10 +211,47 @@ def test_they_are_also_released_if_no_log_is_wanted(database, keys):
     assert database.awaited == {"b": 1}
 
 
+def test_a_log_is_released_when_another_volume_is_elsewhere(database):
+    database.deploy()
+    users = Users(records := database.cluster.run(database.cluster.api.volumes.read_records()))
+    own = users.protected["shop"]
+    users.protected["shop"] = replace(own, volumes=(Volume("shop_cache", "c" * 32),), error="they are apart")
+    log = replace(records.commit_logs["shop"], phase=LogPhase.ENDED)
+    assert choose_step(log, describe_situation("shop", users, records)) is Step.RELEASE
+
+
 def test_a_silent_database_hides_no_change_of_another(database):
     database.deploy()
     database.found = Survey(warnings=("PostgreSQL in shop_data has a flaw",), silent=("shop_more",))
     wait("the interval", SECONDS, lambda: database.status().at_risk.startswith("changes since"), pause=1)
+
+
+def test_a_failover_repeats_only_the_migrations_that_the_log_lacks(database, shop):
+    def write(version):
+        after = "depends_on: [db], image"
+        jobs = f"rows: {{{after}: 'job:{version}'}}, files: {{{after}: 'job:{version}', volumes: ['more:/more']}}"
+        done = "{condition: service_completed_successfully}"
+        (shop.folder / "compose.yaml").write_text(
+            f"name: shop\nservices: {{db: {{image: db, volumes: ['data:/data', 'more:/more']}}, {jobs},"
+            f" web: {{image: 'web:{version}', depends_on: {{rows: {done}, files: {done}}}}}}}\n"
+            "volumes: {data: , more: }\nx-flotilla: {db: {standby: 1h}}\n"
+        )
+
+    write(1)
+    shop.ok("up", "--monitor=0")
+    standby, first = database.status().standby.host, database.copies[-1].migrations.items()
+    write(2)
+    shop.ok("up", "--monitor=30")
+    assert any(not one.release and len(one.migrations.items() - first) == 2 for one in database.copies), (
+        "before its end"
+    )
+    database.cluster.failures |= {(letter, "receive-snapshot", False): "has no room" for letter in "bc"}
+    write(3)
+    assert "its standby copy fails" in shop.refused("up", "--monitor=0")
+    database.is_silent = True
+    database.kill("a")
+    wait("the failover", SECONDS, lambda: database.status().host == standby, pause=0.2)
+    assert [*database.status().volume.undone] == ["shop-files.service"]
 
 
 def test_a_database_with_commits_that_do_not_wait_streams_without_the_promise(database):

@@ -26,12 +26,12 @@ def get_log(records: ClusterRecords, application: str) -> CommitLog:
 
 
 def describe_situation(application: str, users: Users, records: ClusterRecords) -> Situation:
-    """Return what the rule has to know. Volumes without a standby stay with the log's machine while it has them."""
+    """Return what the rule has to know. Volumes that can have no standby count as with the log's machine."""
     present = {machine for machine in records.presence if not records.is_gone(machine)}
-    if own := users.protected.get(application):
+    if (own := users.protected.get(application)) and not own.error:
         volumes, holder = own.volumes, own.machine
         is_off = any(users.units[name].mark("Synchronous") == "false" for name in users.of(volumes))
-        is_wanted = not (is_off or own.error) and all(one.protocol >= _SINCE for one in records.presence.values())
+        is_wanted = not is_off and all(one.protocol >= _SINCE for one in records.presence.values())
     else:
         log, is_wanted = get_log(records, application), False
         volumes = tuple(filter(None, (records.volumes.get((log.source, name)) for name in log.generations)))

@@ -18,6 +18,7 @@ import math
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any, TypeVar
 
@@ -36,10 +37,11 @@ from ...messages.volume_calls import (
 from ...messages.volumes import Marker, MoveKind, MovePhase, MoveState, StoredSnapshot, Volume, covers, outermost
 from ..leader.conflicts import awaits_backup
 from .log_records import list_lossless
-from .migrations import list_undone
+from .migrations import list_applied, list_undone
+from .reach import list_unaffected
 from .users import Protected, Users
 from .volume_store import aborted, moved, write_records
-from .work import Worker, WorkError, generations
+from .work import Worker, WorkError, generations, read_current
 
 log = logging.getLogger(__name__)
 
@@ -141,15 +143,27 @@ class Move:
         await self._watching(self._worker.await_fence(self._source, [own.application]))
         self._check_group()
         is_absent = [e.if_create(records.keys.presence(self._source), 0)] * self._is_failover
-        undone = list_undone(records, own.application, copy.migrations)
+        logged = await self._list_logged_migrations(own, lossless) if lossless else {}
 
         def take_over(group: list[Volume]) -> list[Volume]:
             # The leader is the record's only writer, and its writes compare the volumes' records, which this replaces.
             whole = lossless if self._leader.records.mod(key) == log_revision else ()
+            applied = {**copy.migrations, **logged} if whole else copy.migrations
+            undone = list_undone(self._leader.records, own.application, applied)
             arrived = moved(group, time.time(), loss)
             return [replace(one, undone=undone, loss=kept if one.name in whole else loss) for one in arrived]
 
         await self._write(take_over, remove=True, guards=is_absent)
+
+    async def _list_logged_migrations(self, own: Protected, lossless: Sequence[str]) -> dict[str, str]:
+        """Return the hash of each migration that has run, and of which the logs of these volumes have all."""
+        records, name = self._leader.records, own.application
+        with suppress(WorkError):  # without a release that can be read they run again, and the failover is made
+            _release, deployment = await read_current(self._worker.etcd, records, name)
+            units = [unit for unit in records.units.values() if unit.application == name]
+            jobs = list_unaffected(deployment, units, lossless, {one.name for one in own.volumes} - {*lossless})
+            return {job: hashed for job, hashed in list_applied(records, name).items() if job in jobs}
+        return {}
 
     def _protected(self) -> Protected:
         group = self._group()

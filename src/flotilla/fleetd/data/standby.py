@@ -21,6 +21,8 @@ from ..leader.conflicts import Activity, judge
 from ..leader.healing import widespread
 from ..leader.host import counted
 from ..leader.records import ClusterRecords
+from .log_records import list_lossless
+from .migrations import list_applied
 from .standby_checks import Readiness
 from .standby_verdict import is_displaced, is_outdated, judge_standby, permits_failover, shares_zone
 from .users import Protected, RefusedError, Users
@@ -158,6 +160,9 @@ class Standbys:
         if copy is None or copy.time > time.time() or is_outdated(own, copy, records):
             return 0.0
         if is_displaced(own, users, records) or self._outgrown.get(name) == copy.name:
+            return 0.0
+        # a failover would repeat a migration that works on other volumes too, on rows that have had it
+        if list_lossless(own, users, records) and not list_applied(records, name).items() <= copy.migrations.items():
             return 0.0
         due = copy.time + own.seconds - min(1.5 * self._took.get(name, 0.0), own.seconds / 2)
         retry = self._chosen_at.get(name, 0.0) + PATIENCE

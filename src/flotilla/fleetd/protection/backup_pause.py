@@ -14,7 +14,7 @@ from ...plan.data import local_mounts
 from ...spec import order
 from ...spec.deployment import Deployment
 from ...store.model import Unit
-from .reach import add_dependants
+from ..data.reach import add_dependants
 
 
 def mounts(deployment: Deployment, unit: Unit, volume: str, only_writable: bool) -> bool:

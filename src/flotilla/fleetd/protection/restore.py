@@ -24,10 +24,10 @@ from ...messages.volume_calls import EnterPool
 from ...messages.volumes import advise_on_loss, format_aside_label
 from ...store.model import Unit
 from ..data.migrations import list_pending
+from ..data.reach import add_dependants
 from ..data.users import RefusedError, Users
 from ..data.volume_store import VolumeStore, write_records
 from ..data.work import WorkError, generations, run_together
-from .reach import add_dependants
 from .requests import put_protection
 from .restore_plan import list_commit, note_restore
 from .returning_secrets import ReturningSecrets

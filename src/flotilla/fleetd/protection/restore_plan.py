@@ -28,13 +28,13 @@ from ...messages.times import format_iso_time, time_text
 from ...messages.volumes import BACKUP, STANDBY, StoredSnapshot, Volume, covers, format_aside_label, is_folder
 from ...spec.deployment import Deployment
 from ...store.model import LAUNCHED
+from ..data import reach
 from ..data.migrations import list_undone
 from ..data.users import RefusedError, Users
 from ..leader.host import counted
 from ..leader.promises import explain_silence, list_promisers, list_written_off
 from ..leader.records import ClusterRecords
 from ..leader.verifications import judge_verifications
-from . import reach
 
 
 @dataclass(frozen=True)

@@ -23,11 +23,11 @@ from ...spec.request import Policy, ReleaseRequest
 from ...store.files import FileError, FileStore
 from ...store.model import LAUNCHED
 from ..data.migrations import list_pending
+from ..data.reach import add_dependants
 from ..data.work import Worker, WorkError
 from ..releases.admission import Admission, AskMachines
 from ..releases.secrets import SecretStore
 from ..releases.store import ClusterView, ConflictError, ReleaseStore
-from .reach import add_dependants
 
 
 def make_call(plan: RestorePlan) -> ReadSecrets:

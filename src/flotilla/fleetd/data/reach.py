@@ -44,6 +44,21 @@ def add_guests(deployment: Deployment, services: Iterable[str]) -> set[str]:
     return found
 
 
+def list_unaffected(
+    deployment: Deployment, units: Collection[Unit], kept: Collection[str], earlier: Collection[str]
+) -> set[str]:
+    """Return the names of the jobs whose work is all there when some volumes are kept and others get earlier data.
+
+    A job is taken to reach only the kept ones by way of a service that has both, such as a database with its dumps.
+    """
+    mounting = list_mounting(units, earlier)
+    reached = mounting - list_mounting(units, kept)
+    jobs = ((unit.name, deployment.service(unit.mark("Service"))) for unit in units if unit.is_job)
+    return {
+        name for name, job in jobs if job and job.name not in mounting and not may_migrate(deployment, job, reached)
+    }
+
+
 def may_migrate(deployment: Deployment, migration: Service, mounting: Collection[str]) -> bool:
     """Whether a migration may work on the volumes of these services.
 
