@@ -22,8 +22,10 @@ from test_postgres_stream import NOBODY, SECONDS
 
 from flotilla.messages import database_calls as calls
 from flotilla.messages.errors import CtlError
+from flotilla.messages.image_names import format_kept_name
+from flotilla.messages.machine_requests import Image
 from flotilla.messages.volumes import Marker
-from flotilla.node import database_tasks, pool, storage, upgrades, volume_tasks
+from flotilla.node import database_tasks, images, pool, storage, upgrades, volume_tasks
 from flotilla.node.databases import postgres_upgrade
 
 pytestmark = pytest.mark.root
@@ -32,10 +34,11 @@ PASSWORD = 'it\'s $ecret \\ "1"'
 DOCKER = f"""#!/bin/bash
 case $1 in
     ps) [[ $* != *flotilla.unit=* ]] || echo id ;;
-    image) printf '[{{"Id": "1", "Config": {{"Env": ["PG_MAJOR=%s", "PGDATA=/data"]}}}}]' "${{4##*-}}" ;;
+    image) printf '[{{"Id": "%s", "Config": {{"Env": ["PG_MAJOR=%s", "PGDATA=/data"]}}}}]' "$4" "${{4##*-}}" ;;
     exec) shift 3; exec setsid --wait {" ".join(NOBODY)} "$@" ;;
     run) while [ "$1" != -- ]; do case $1 in --workdir=*) cd "${{1#*=}}" ;; esac; shift; done
-        exec env -i PATH="${{2%-*}}:/usr/bin:/bin" {" ".join(NOBODY)} sh "${{@:3}}" ;;
+        image=${{2#sha256:}}
+        exec env -i PATH="${{image%-*}}:/usr/bin:/bin" {" ".join(NOBODY)} sh "${{@:3}}" ;;
 esac
 """
 
@@ -266,6 +269,16 @@ def test_what_rules_an_upgrade_out_is_found_while_the_server_runs(machine, monke
     (machine.volume / "pg_tblspc/16500").symlink_to("/elsewhere")
     with pytest.raises(CtlError, match="it has tablespaces"):
         upgrades.check(calls.CheckUpgrade(application, upgrade, label))
+
+
+def test_a_loaded_image_tells_its_version_before_it_has_its_pinned_name(monkeypatch):
+    known = {"Id": "1f", "Config": {"Env": ["PG_MAJOR=18", "PGDATA=/data"]}}
+    pinned = format_kept_name("postgres:18", Image.from_inspection(known).content)
+    monkeypatch.setattr(images, "images", lambda _names: {})
+    monkeypatch.setattr(images, "_inspect_all", lambda: [{"Id": "2e"}, known])
+    monkeypatch.setattr(images, "inspect", {"sha256:1f": known}.__getitem__)
+    found = upgrades.read_majors(calls.ReadMajors((pinned, "absent"), ()))
+    assert found.images == {pinned: calls.ServerImage(18, "/data")}
 
 
 def test_only_the_options_that_a_dump_needs_are_passed_on():

@@ -90,6 +90,17 @@ def tag(image: Image, name: str) -> None:
     note(name)
 
 
+def _find_untagged(name: str) -> Image | None:
+    """Return the image that a tag of ours stands for by its content."""
+    own = map(Image.from_inspection, _inspect_all() if is_kept_name(name) else ())
+    return next((one for one in own if format_kept_name(name, one.content) == name), None)
+
+
+def find(name: str) -> Image | None:
+    """Return the image that a release has pinned, or is about to: a loaded one gets its tag only after the plan."""
+    return next(iter(images(sorted({name, kept_name(name)})).values()), None) or _find_untagged(name)
+
+
 def keep(name: str) -> bool:
     """Return whether this machine has an image under its kept name, which it gets if it has only others.
 
@@ -99,11 +110,7 @@ def keep(name: str) -> bool:
     found = images(sorted({name, kept}))
     if kept in found:
         return True
-    image = found.get(name)
-    if not image and is_kept_name(name):
-        own = map(Image.from_inspection, _inspect_all())
-        image = next((one for one in own if format_kept_name(name, one.content) == name), None)
-    if image:
+    if image := found.get(name) or _find_untagged(name):
         tag(image, kept)
     return bool(image)
 

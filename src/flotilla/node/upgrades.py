@@ -19,7 +19,6 @@ from pathlib import Path
 
 from ..messages import database_calls as calls
 from ..messages.errors import CtlError
-from ..messages.image_names import kept_name
 from . import images, pool, volume_tasks
 from .databases import postgres_upgrade as postgres
 from .databases.signatures import find_databases
@@ -31,15 +30,10 @@ _LABEL = "flotilla.upgrade"
 _OLD, _NEW = "old version", "new version"
 
 
-def _find_image(pinned: str) -> str:
-    """Return the name under which this machine has an image, or ""."""
-    return next((name for name in (pinned, kept_name(pinned)) if images.images([name])), "")
-
-
 def read_majors(call: calls.ReadMajors) -> calls.Majors:
     servers, data = {}, {}
     for pinned in call.images:
-        texts = images.inspect(name)["Config"].get("Env") if (name := _find_image(pinned)) else None
+        texts = images.inspect(image.id)["Config"].get("Env") if (image := images.find(pinned)) else None
         if server := postgres.describe_image(dict(text.partition("=")[::2] for text in texts or ())):
             servers[pinned] = server
     for storage in map(Storage, call.volumes):
@@ -107,14 +101,14 @@ def _load(upgrade: calls.Upgrade, old: Path, new: Path, work: Path) -> None:
     users.chmod(0o644)
 
     def build_command(major: calls.Major, script: str, data: Path, *folders: Path) -> list[str]:
-        if not (image := _find_image(major.image)):
+        if not (image := images.find(major.image)):
             raise CtlError(f"lacks the image {major.image}")
         return [
             *("docker", "run", "--rm", "--interactive", f"--label={_LABEL}={digest(upgrade.volume)}"),
             *("--network=none", "--cap-drop=ALL", "--security-opt=no-new-privileges", "--no-healthcheck"),
             *("--shm-size=1g", f"--user={owner.st_uid}:{owner.st_gid}", f"--volume={users}:/etc/passwd:ro,z"),
             *(f"--volume={folder}:{folder}:z" for folder in (shared, *folders)),
-            *(f"--workdir={shared}", "--entrypoint=sh", "--", image, "-c", script, "sh", str(shared), str(data)),
+            *(f"--workdir={shared}", "--entrypoint=sh", "--", image.id, "-c", script, "sh", str(shared), str(data)),
             *postgres.choose_options(major.command),
         ]
 
