@@ -233,6 +233,8 @@ def test_the_steps_of_the_page(postgres, shop, monkeypatch):
     assert shop.cluster.running() == {DB: "postgres:18", WEB: "shop:1.4"}
     assert "up to date" in shop.ok("up")
     assert "which cannot go back" in " ".join(shop.refused("rollback", "--yes").split())
+    postgres.write(page.COMPOSE)
+    shop.ok("up", "-p", "before", "--clone", "shop", "--dry-run")  # as of a copy with the old version
     follow(page.GO_BACK)
     assert (shop.cluster.running(), postgres.data["shop_data"]) == ({DB: "postgres:17", WEB: "shop:1.4"}, {".": 17})
 

@@ -201,6 +201,11 @@ def test_each_standby_copy_follows_a_save_and_shows_no_time_that_its_data_lack(s
     unsaved.clear()
     wait("the next copy", SECONDS, lambda: read().at_risk.startswith("changes since 20"), pause=0.5)
     assert read().problems == ()
+    unsaved["shop_data"] = WHY
+    wait("a copy without a save", SECONDS, lambda: read().problems == (WHY,), pause=0.5)
+    shop.cluster.run(shop.cluster.machines[0].die())
+    wait("the failover", SECONDS, lambda: WHY in read().volume.loss, pause=0.5)
+    assert WHY not in read("shop_more").volume.loss
 
 
 def test_a_machine_of_an_earlier_version_is_asked_for_no_save():

@@ -17,10 +17,11 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from ..messages.data_calls import DiscardStaged, InstallVolumes, StageVolumes
+from ..messages.database_calls import SaveDatabases
 from ..messages.errors import CtlError
 from ..messages.protection import ARRIVED_EMPTY, LOG, SNAPSHOT, UPLOAD, VOLUME, RestoredVolume, RestorePlan
 from ..messages.volumes import BACKUP, BEFORE, STANDBY, Marker
-from . import pool, received_logs, recovery_windows, volume_tasks
+from . import database_tasks, pool, received_logs, recovery_windows, volume_tasks
 from .backups import find_subvolume
 from .owners import adopt_owners, has_files
 from .programs import output
@@ -74,6 +75,8 @@ def _copy_subvolume(plan: RestorePlan, staged: Path) -> Mapping[str, str]:
     storages = [Storage(one.source.name) for one in plan.volumes]
     for storage in storages:
         volume_tasks.require_current(storage, 0, plan.application)
+    # the application's standby or backup names a database that does not save
+    database_tasks.save(SaveDatabases(tuple(storage.name for storage in storages)))
     copy(find_subvolume(storages))
     return {one.name: one.folder.name for one in storages}
 

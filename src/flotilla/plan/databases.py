@@ -252,6 +252,8 @@ class Upgrades:
         kept = replace(plan, losses=tuple(loss for loss in plan.losses if loss.name != leaving.name))
         if found.get(folder, image.major) == image.major:
             return kept if (new_volume, new_folder) == (own, folder) and folder in found else plan
+        if source and image.major < found[folder]:
+            return plan  # its copy may be from before an upgrade
         is_left = all(mount.source != own for mount in new.list_mounts())
         if is_left and (source or self._request.policy.accepts(leaving)):
             return plan  # it is to begin with other data

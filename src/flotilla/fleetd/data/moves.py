@@ -151,7 +151,8 @@ class Move:
             applied = {**copy.migrations, **logged} if whole else copy.migrations
             undone = list_undone(self._leader.records, own.application, applied)
             arrived = moved(group, time.time(), loss)
-            return [replace(one, undone=undone, loss=kept if one.name in whole else loss) for one in arrived]
+            texts = {name: f"{loss}; {why}" for name, why in copy.unsaved.items()} | dict.fromkeys(whole, kept)
+            return [replace(one, undone=undone, loss=texts.get(one.name, loss)) for one in arrived]
 
         await self._write(take_over, remove=True, guards=is_absent)
 

@@ -47,7 +47,7 @@ PGUSER=$(cat "$shared/user")
 export PGUSER PGPORT=5432
 start "$@"
 echo ready
-read -r _ || :
+cat >/dev/null
 """
 )
 #: Makes a data directory with all that the old server has, and with its settings.
