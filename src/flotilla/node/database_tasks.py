@@ -36,7 +36,7 @@ def _docker(deadline: float, *words: str, given: str = "") -> str:
         text=True,
         errors="replace",
         timeout=deadline - time.monotonic(),
-        check=False,  # judged below
+        check=False,  # a failure is raised below, in its own words
     )
     if done.returncode:
         raise CtlError(reason(done))
