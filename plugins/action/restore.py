@@ -15,8 +15,8 @@ from ...src.flotilla.deploy.data_operations import Deadline, fetch_restore_plan,
 from ...src.flotilla.deploy.reachability import await_addresses
 from ...src.flotilla.deploy.volumes import list_lost, matching
 from ...src.flotilla.messages.errors import CtlError
-from ...src.flotilla.messages.protection import LOG, VOLUME, RestorePlan
-from ...src.flotilla.messages.times import format_iso_time
+from ...src.flotilla.messages.protection import VOLUME, RestorePlan
+from ...src.flotilla.messages.times import format_iso_time, time_text
 from ...src.flotilla.messages.volumes import VolumeStatus
 
 
@@ -35,7 +35,8 @@ def _is_restored(plan: RestorePlan, statuses: t.Sequence[VolumeStatus]) -> bool:
 def _is_as_of(second: int, own: t.Sequence[VolumeStatus], application: str, names: t.Sequence[str]) -> bool:
     """Whether these volumes, or without names all with a standby, have last been restored from a log to a second."""
     groups = [matching(own, name, "", application) for name in names] or [[one for one in own if one.standby]]
-    return all({one.volume.restored for one in group} == {RestorePlan(LOG, time=second).title} for group in groups)
+    end = f"log until {time_text(second)}"
+    return all(group and all(one.volume.restored.endswith(end) for one in group) for group in groups)
 
 
 class ActionModule(ClusterAction):
@@ -67,7 +68,7 @@ class ActionModule(ClusterAction):
         return {
             "changed": True,
             "volumes": sorted({one.volume.name for one in plan.volumes}),
-            "time": format_iso_time(plan.time),
+            "time": format_iso_time(plan.until or plan.time),
             "warnings": warnings,
             "diff": {"prepared": "\n".join(plan.lines)},
         }

@@ -123,6 +123,7 @@ volumes:
       description:
         - The times to which its PostgreSQL can be restored or cloned to the second, the earliest first.
         - Each has C(first) and C(last) in ISO 8601. C(last) is empty for the one that reaches until now.
+        - C(copy) is V(standby) or V(backup), whichever has the log.
       type: list
       elements: dict
     last_standby_copy:

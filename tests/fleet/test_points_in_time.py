@@ -13,6 +13,9 @@ from support.wait import wait
 from test_commit_logs import Database
 from test_earlier_clones import staged  # noqa: F401 (a fixture)
 
+from flotilla.fleetd.protection import operations
+from flotilla.messages.data_calls import ArchiveLogs, FindLogWindows
+from flotilla.messages.log_archive import ArchiveReport, LogPiece
 from flotilla.messages.recovery_windows import RecoveryWindow
 from flotilla.messages.times import time_text
 from flotilla.messages.volume_calls import SurveyWindows, WindowReport
@@ -52,8 +55,8 @@ def read_windows(shop, name):
 def test_a_second_comes_back_as_a_clone_and_in_place_and_one_out_of_reach_stops_nothing(database, shop, staged):  # noqa: F811
     database.deploy()
     assert wait("the windows", SECONDS, lambda: read_windows(shop, "shop_data"), pause=0.2) == [
-        {"first": "1970-01-01T01:00:00+00:00", "last": "1970-01-01T01:59:59+00:00"},
-        {"first": "1970-01-01T02:01:00+00:00", "last": ""},
+        {"first": "1970-01-01T01:00:00+00:00", "last": "1970-01-01T01:59:59+00:00", "copy": "standby"},
+        {"first": "1970-01-01T02:01:00+00:00", "last": "", "copy": "standby"},
     ]
     assert read_windows(shop, "shop_more") == []
     starts = shop.starts(DB)
@@ -90,3 +93,80 @@ def test_a_backup_stands_in_for_the_log_only_when_it_is_asked_for(database, shop
     database.kill(database.status().standby.host[-1])
     wait("its absence", SECONDS, lambda: not database.awaited, pause=0.1)
     assert "is not present" in shop.refused(*restore, "--time=@4000")
+
+
+@pytest.fixture
+def uploads(database, shop, monkeypatch):
+    """When machines were asked to send their logs, with each call. The target has them from 1005 until 2999."""
+    calls, pretend = [], shop.cluster._pretend
+
+    def answer(letter, call):
+        if isinstance(call, FindLogWindows):
+            return {"old": RecoveryWindow(1005, 2999, ("shop_data",), 7)}
+        if not isinstance(call, ArchiveLogs):
+            return pretend(letter, call)
+        calls.append((time.monotonic(), call))
+        window = RecoveryWindow(1005, int(call.now) - 1, ("shop_data",), call.synchronous)
+        return ArchiveReport((LogPiece(call.synchronous, 1, call.now),), None if call.known else (window,))
+
+    monkeypatch.setattr(shop.cluster, "_pretend", answer)
+    return calls
+
+
+def await_backups(shop, count):
+    wait("the backup", 3600, lambda: len(shop.cluster.backups) == count, pause=1)
+    shop.await_operation()
+    return shop.cluster.backups[-1]
+
+
+def test_the_log_goes_to_the_target_twice_a_minute_and_a_new_one_gets_a_backup(database, shop, uploads, monkeypatch):
+    def read_row():
+        (row,) = json.loads(shop.ok("volume", "inspect", "shop_data"))
+        return [one["last"] for one in row["recovery_windows"] if one["copy"] == "backup"], row["error"]
+
+    monkeypatch.setattr(operations, "LOG_BACKUP_SECONDS", 20)
+    database.deploy("standby: 1h" + BACKUP)
+    number = database.logs["shop"].number
+    assert await_backups(shop, 1).log == number
+    wait("three uploads", 100, lambda: len(uploads) >= 3, pause=1)
+    assert uploads[2][0] - uploads[0][0] < 70
+    assert [(call.synchronous, call.known is None) for _time, call in uploads[:3]] == [
+        (number, lists) for lists in (True, False, False)
+    ]
+    assert (read_row(), len(shop.cluster.backups)) == (([""], ""), 1)
+
+    shop.cluster.failures[database.keeper, "archive-logs", False] = "the bucket is full"
+    wait("the failure", 100, lambda: "does not get to its backup target" in read_row()[1], pause=5)
+    assert read_row()[0] != [""], "it no longer reaches until now"
+    shop.cluster.failures.clear()
+    database.stream, starts = 0, shop.starts(DB)
+    assert await_backups(shop, 2).log == database.logs["shop"].number > number
+    wait("the new log at the target", 100, lambda: read_row() == ([""], ""), pause=5)
+    assert shop.starts(DB) == starts
+
+
+@pytest.mark.parametrize("more", [", keep: forever", ", stop: true"])
+def test_no_log_goes_to_a_target_that_removes_nothing_or_whose_backups_stop_the_database(database, shop, uploads, more):
+    database.deploy("standby: 1h" + BACKUP + more)
+    assert (await_backups(shop, 1).log, uploads) == (0, [])
+
+
+def test_an_older_second_and_lost_data_come_from_a_backup_and_its_log(database, shop, uploads, staged):  # noqa: F811
+    database.deploy("standby: 1h" + BACKUP)
+    shop.cluster.backups[:] = [replace(await_backups(shop, 1), time=1000.5, id="old", log=7)]
+    assert "01 00:16:45 UTC to 1970-01-01 00:49:59 UTC in its backups, and from" in shop.refused(*CLONE, "--time=@3000")
+    assert "its log until" not in shop.ok("restore", "--dry-run"), "who replaces sound data wants the backup"
+    age = "and so shop_more, are from the backup of 1970-01-01 00:16:40 UTC, which is 16 min 40 s older"
+    assert age in shop.ok(*CLONE, "--time=@2000")
+    for names in shop.cluster.volumes.values():
+        names -= {"shop_data"}
+    shop.cluster.failures = {(letter, "receive-snapshot", False): "has no room" for letter in "abc"}
+    database.kill(database.keeper)
+    wait("its absence", SECONDS, lambda: not database.awaited, pause=0.1)
+    wait("the loss", SECONDS, lambda: "is gone" in shop.ok("volume", "ls", "--format=json"), pause=1)
+    assert "its log until 1970-01-01 00:49:59 UTC" in shop.ok("restore", "--dry-run")
+    # the standby copy that follows it still has no room
+    assert "now with the data of the backup" in shop.refused("restore", "--yes", "--time=@2000")
+    assert [(plan.origin, plan.time, plan.log, plan.until) for _letter, plan in staged if plan.origin == "backup"] == [
+        ("backup", 1000.5, 7, 2000)
+    ] * 2

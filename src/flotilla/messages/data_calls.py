@@ -16,8 +16,10 @@ from typing import Any
 
 from ..common.unit.claim import Claim
 from .commit_logs import Server, Survey
+from .log_archive import ArchiveReport, LogPiece
 from .machine_requests import COPY_SECONDS, LOOK_SECONDS, QUICK_SECONDS, SLOW_SECONDS, Call
 from .protection import Backup, BackupList, RestorePlan
+from .recovery_windows import RecoveryWindow
 from .volumes import Marker, StoredSnapshot, Volume
 
 #: The value of ``dump`` for which the machine knows folder and command.
@@ -255,6 +257,32 @@ class CheckRepository(_UsesRepository, Call[None]):
 
     name = "check-repository"
     seconds = COPY_SECONDS
+
+
+@dataclass(frozen=True)
+class ArchiveLogs(_UsesRepository, Call[ArchiveReport]):
+    """Bring the backup target up to date with those of an application's logs on this machine that a backup names.
+
+    :ivar synchronous: like ``now`` as for ``SurveyWindows``
+    :ivar known: the pieces of the last report; None to list the repositories, and remove what no backup needs
+    """
+
+    name = "archive-logs"
+    seconds = COPY_SECONDS
+    empty = ArchiveReport()
+    application: str
+    synchronous: int
+    now: float
+    known: tuple[LogPiece, ...] | None = None
+
+
+@dataclass(frozen=True)
+class FindLogWindows(_UsesRepository, Call[Mapping[str, RecoveryWindow]]):
+    """Return, by the ids of backups, the seconds to which the logs at the target lead from each."""
+
+    name = "find-log-windows"
+    seconds = SLOW_SECONDS
+    empty = _NOTHING
 
 
 @dataclass(frozen=True)

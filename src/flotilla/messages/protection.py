@@ -79,6 +79,7 @@ class Backup:
     :ivar cluster: the id of the one that has made it; "" in older backups
     :ivar host: the name of one of that cluster's machines, by which people know it
     :ivar is_own: in answers of the API, whether that is the cluster that answers; None if it is not known
+    :ivar log: the number of the commit log that continues it, and goes to its target too; 0 if none does
     """
 
     time: float
@@ -93,6 +94,7 @@ class Backup:
     cluster: str = ""
     host: str = ""
     is_own: bool | None = None
+    log: int = 0
 
     @property
     def size(self) -> int:
@@ -211,6 +213,8 @@ class RestorePlan:
     :ivar kept_secrets: and of those that get them as their previous values
     :ivar is_foreign: whether it is a backup of another cluster
     :ivar with_log: for STANDBY, whether its databases also get the commits that were streamed after the snapshot
+    :ivar log: for BACKUP, the number of the log at the target that continues it, or 0
+    :ivar until: the second until which its databases get the commits of that log; 0 if they get none
     """
 
     origin: str = ""
@@ -229,6 +233,8 @@ class RestorePlan:
     kept_secrets: tuple[str, ...] = ()
     is_foreign: bool = False
     with_log: bool = False
+    log: int = 0
+    until: int = 0
 
     @property
     def machines(self) -> list[str]:
@@ -245,7 +251,11 @@ class RestorePlan:
         """That of its data, also if they were set aside; 0 if it is not known."""
         label = re.search(rf"\.{ASIDE}([0-9]{{8}}T[0-9]{{6}})$", self.volumes[0].source.name)
         try:
-            return int(self.time) or (calendar.timegm(time.strptime(label[1], "%Y%m%dT%H%M%S")) if label else 0)
+            return (
+                self.until
+                or int(self.time)
+                or (calendar.timegm(time.strptime(label[1], "%Y%m%dT%H%M%S")) if label else 0)
+            )
         except ValueError:  # a person has named a volume so
             return 0
 
@@ -253,11 +263,13 @@ class RestorePlan:
         """Return the part that concerns the machine with this id."""
         own = tuple(restored for restored in self.volumes if restored.volume.machine == machine)
         plan = RestorePlan(self.origin, self.application, own, self.time, self.settings, self.snapshot, self.upload)
-        return replace(plan, with_log=self.with_log)
+        return replace(plan, with_log=self.with_log, log=self.log, until=self.until)
 
     @property
     def title(self) -> str:
         """What people call the copy, such as "the backup of 2026-12-20 03:30:00 UTC"."""
+        if self.until:
+            return f"the backup of {time_text(self.time)} and its log until {time_text(self.until)}"
         if self.origin in (BACKUP, STANDBY):
             return f"the {'backup' if self.origin == BACKUP else 'standby copy'} of {time_text(self.time)}"
         if self.origin == LOG:
@@ -280,6 +292,7 @@ class OperationRequest:
     :ivar destination: the one volume that gets the source or the upload
     :ivar machine: the id of the source's machine, or of the one for data whose own is away; "" for any
     :ivar settings: as in :class:`RestorePlan`, for an application that is not deployed
+    :ivar log_until: for BACKUP, the second until which its log is added; 0 for none
     """
 
     application: str
@@ -293,12 +306,12 @@ class OperationRequest:
     destination: str = ""
     machine: str = ""
     settings: str = ""
+    log_until: int = 0
 
     def pin(self, plan: RestorePlan) -> OperationRequest:
         """Return the request that carries out what a dry run has planned, although a newer copy has been made."""
-        return replace(
-            self, dry_run=False, origin=self.origin or plan.origin, until=0 if self.destination else plan.time
-        )
+        until = 0 if self.destination else plan.time
+        return replace(self, dry_run=False, origin=self.origin or plan.origin, until=until, log_until=plan.until)
 
 
 @dataclass(frozen=True)
@@ -368,7 +381,8 @@ class Protection:
     :ivar unreadable: why ``repository`` could not be read for the last backup
     :ivar rewound: by the ids of the volumes that have gone back to an earlier backup than the newest, its time
     :ivar tried: the digest of the target and the dumps that the last backup has had
-    :ivar windows: by the ids of machines, the times that the logs there give
+    :ivar windows: the times that its logs give, by the ids of their machines, and as BACKUP at the target
+    :ivar log_error: why its log does not get to the target
     """
 
     application: str
@@ -387,6 +401,7 @@ class Protection:
     rewound: Mapping[str, float] = field(default_factory=dict)
     tried: str = ""
     windows: Mapping[str, tuple[RecoveryWindow, ...]] = field(default_factory=dict)
+    log_error: str = ""
 
     @property
     def has_new_target(self) -> bool:

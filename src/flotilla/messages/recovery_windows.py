@@ -19,16 +19,20 @@ class RecoveryWindow:
 
     :ivar last: 0 while the log goes on, so that it reaches until now
     :ivar volumes: the names of those with the databases
+    :ivar archived: the number of the log if it is at the backup target; 0 if it is on a standby machine
     """
 
     first: int
     last: int = 0
     volumes: tuple[str, ...] = ()
+    archived: int = 0
 
     @property
     def text(self) -> str:
-        return f"{time_text(self.first)} to {time_text(self.last) if self.last else 'now'}"
+        place = " in its backups" if self.archived else ""
+        return f"{time_text(self.first)} to {time_text(self.last) if self.last else 'now'}{place}"
 
     def describe(self) -> dict[str, str]:
         """Return it as programs get it; the module ``volume_info`` documents the keys."""
-        return {"first": format_iso_time(self.first), "last": format_iso_time(self.last)}
+        copy = "backup" if self.archived else "standby"
+        return {"first": format_iso_time(self.first), "last": format_iso_time(self.last), "copy": copy}

@@ -39,7 +39,7 @@ READINGS = 3
 
 
 @dataclass(frozen=True)
-class _Reach:
+class Reach:
     """What is known of the end of a log.
 
     :ivar until: it has every acknowledged commit from before this time
@@ -64,11 +64,11 @@ def _locate_log(base: Base) -> Path:
     return received_logs.locate(base.content.application, base.content.log)
 
 
-def _read_reach(base: Base) -> _Reach:
+def _read_reach(base: Base) -> Reach:
     try:
-        return codec.decode(_Reach, json.loads((_locate_log(base) / ".reach").read_bytes()))
+        return codec.decode(Reach, json.loads((_locate_log(base) / ".reach").read_bytes()))
     except (FileNotFoundError, ValueError):  # nothing is known yet, or a power cut has taken it
-        return _Reach()
+        return Reach()
 
 
 def _list_stretches(bases: Sequence[Base]) -> Iterator[Stretch]:
@@ -147,23 +147,27 @@ def _find_last_commit(log: Path, start: int, data: Path) -> float:
     return last
 
 
-def _update_reach(newest: Base, call: SurveyWindows) -> _Reach:
-    """Return how far the log of a base reaches, and note that."""
+def update_reach(newest: Base, synchronous: int, now: float) -> Reach:
+    """Return how far the log of a base reaches, and note that. The other arguments are as in ``SurveyWindows``."""
     known, logs = _read_reach(newest), list(received_logs.list_logs(newest, newest.path))
     if known.is_final or not logs:
         return known
-    running = [received_logs.is_received(call.application, newest.content.log, log.name) for log, *_rest in logs]
+    running = [
+        received_logs.is_received(newest.content.application, newest.content.log, log.name) for log, *_rest in logs
+    ]
     if not any(running):
         until = min(_find_last_commit(log, origin.start, data) for log, origin, data in logs)
-    elif all(running) and newest.content.log == call.synchronous:
-        until = call.now
+    elif all(running) and newest.content.log == synchronous:
+        until = now
     else:
         return known
     segments = {
         log.name: max(postgres_wal.name_last_segment(log), known.segments.get(log.name, "")) for log, *_rest in logs
     }
-    reach = _Reach(max(until, known.until), segments, is_final=not any(running))
-    write_atomic(_locate_log(newest) / ".reach", json.dumps(codec.encode(reach)))
+    reach = Reach(max(until, known.until), segments, is_final=not any(running))
+    with pool.lock(folder := _locate_log(newest)):  # a plan may rest on what a later call has noted meanwhile
+        noted = replace(reach, until=max(reach.until, _read_reach(newest).until))
+        write_atomic(folder / ".reach", json.dumps(codec.encode(noted)))
     return reach
 
 
@@ -178,7 +182,7 @@ def survey(call: SurveyWindows) -> WindowReport:
     report = WindowReport()
     for number, group in groupby(bases, lambda one: one.content.log):
         own = list(group)
-        reach = _update_reach(own[-1], call)
+        reach = update_reach(own[-1], call.synchronous, call.now)
         window = RecoveryWindow(int(own[0].taken), int(reach.until) - 1, tuple(sorted(reach.segments)))
         if window.first <= call.second <= window.last:
             base = next(one for one in reversed(own) if int(one.taken) <= call.second)
@@ -197,8 +201,11 @@ def find_base(application: str, name: str) -> Base:
     raise CtlError(f"no longer keeps that time of {application}: see 'flotilla volume inspect'")
 
 
-def _add_commits(log: Path, start: int, data: Path, second: int, readings: int = READINGS) -> None:
-    """The log ends with the last commit of then, not before the next: DROP DATABASE takes effect before its own."""
+def add_commits(log: Path, start: int, data: Path, second: int, readings: int = READINGS) -> None:
+    """Give a data directory a log until the end of a second.
+
+    It ends with the last commit of then, and not before the next: DROP DATABASE takes effect before its own.
+    """
     try:
         earlier = takewhile(lambda commit: commit.time < second + 1, postgres_wal.read_commits(log, start, data))
         if end := max((commit.end for commit in earlier), default=0):
@@ -206,7 +213,7 @@ def _add_commits(log: Path, start: int, data: Path, second: int, readings: int =
     except (CtlError, FileNotFoundError):
         if readings == 1:
             raise
-        _add_commits(log, start, data, second, readings - 1)
+        add_commits(log, start, data, second, readings - 1)
 
 
 def roll_forward(base: Base, copy: Path, second: int) -> None:
@@ -222,6 +229,6 @@ def roll_forward(base: Base, copy: Path, second: int) -> None:
             if volume not in logs or postgres_wal.name_last_segment(logs[volume][0]) < segment:
                 raise CtlError(f"the log of {volume} has lost its end")
             log, origin, data = logs[volume]
-            _add_commits(log, origin.start, data, second)
+            add_commits(log, origin.start, data, second)
     except (CtlError, FileNotFoundError) as error:
         raise CtlError(f"{said}, as {error}: give another time, or take a backup") from None

@@ -26,6 +26,7 @@ from ..common import codec
 from ..common.layout import RUNTIME
 from ..common.unit.records import REMOTE_TYPES
 from ..messages.errors import CtlError
+from ..messages.log_archive import LogPiece
 from ..messages.protection import Backup, without_credentials
 from .dumps import clear_beside
 from .sftp import Login
@@ -34,6 +35,8 @@ CACHE = "/var/cache/flotilla/restic"
 #: Beginnings of tags: of a snapshot with files, before the operation's token; of one with a backup's record, before
 #: that record. So one listing has all backups.
 PART, RECORD = "flotilla-part:", "flotilla-backup:"
+#: The same of a snapshot with a piece of a log, before its record.
+PIECE = "flotilla-log:"
 DUMP_FILE = "dump.tar"
 ALIVE = 0.5  # seconds between two looks whether a program may go on
 STALL = 120.0
@@ -95,11 +98,22 @@ class Listing(NamedTuple):
     """What a repository has of ours: its backups, the oldest first, and all snapshots with files.
 
     :ivar unreadable: the short ids of the snapshots that restic could not read. Each may be a backup or a part
+    :ivar pieces: those of logs, which have a repository of their own
     """
 
     backups: list[Backup]
     parts: list[Part]
     unreadable: tuple[str, ...] = ()
+    pieces: tuple[LogPiece, ...] = ()
+
+
+def format_tag(kind: str, text: bytes) -> str:
+    """Return the tag that has the JSON of a record."""
+    return kind + base64.b64encode(zlib.compress(text)).decode()
+
+
+def _read_tag(tag: str) -> object:
+    return json.loads(zlib.decompress(base64.b64decode(tag.partition(":")[2])))
 
 
 def read_listing(text: str, stored: Sequence[str] = ()) -> Listing:
@@ -107,17 +121,18 @@ def read_listing(text: str, stored: Sequence[str] = ()) -> Listing:
 
     :arg stored: the ids of snapshots that the text should have
     """
-    backups, parts, snapshots = [], [], json.loads(text) or []
+    backups, parts, pieces, snapshots = [], [], [], json.loads(text) or []
     for snapshot in snapshots:
         for tag in snapshot.get("tags") or []:
             if tag.startswith(RECORD):
-                record = json.loads(zlib.decompress(base64.b64decode(tag.removeprefix(RECORD))))
-                backups.append(replace(codec.decode(Backup, record), id=snapshot["id"]))
+                backups.append(replace(codec.decode(Backup, _read_tag(tag)), id=snapshot["id"]))
+            elif tag.startswith(PIECE):
+                pieces.append(replace(codec.decode(LogPiece, _read_tag(tag)), id=snapshot["id"][:8]))
             elif tag.startswith(PART):
                 made = datetime.fromisoformat(snapshot["time"]).timestamp()
                 parts.append(Part(snapshot["id"][:8], tag.removeprefix(PART), made))
     unreadable = sorted(one[:8] for one in {*stored} - {snapshot["id"] for snapshot in snapshots})
-    return Listing(sorted(backups, key=lambda one: (one.number, one.time)), parts, tuple(unreadable))
+    return Listing(sorted(backups, key=lambda one: (one.number, one.time)), parts, tuple(unreadable), tuple(pieces))
 
 
 def summary(stderr: str) -> str:
@@ -320,6 +335,11 @@ class Repository:
         earlier = json.loads(self.restic("snapshots", "--json", "--no-lock", *own))
         return self._back_up(folders, *options, f"--parent={earlier[-1]['id']}" if earlier else "--force")
 
+    def save_tagged(self, folders: Mapping[str, Path], tag: str, parent: str) -> str:
+        """Make a snapshot of folders whose files stay, and return its id. A new link to a file is no change of it."""
+        options = (f"--tag={tag}", "--ignore-ctime", f"--parent={parent}" if parent else "--force")
+        return _find_snapshot_id(self.restic("backup", *options, ".", folders=folders))
+
     def _back_up(self, folders: Mapping[str, Path], *options: str) -> str:
         try:
             return _find_snapshot_id(self.restic("backup", *options, ".", folders=folders))
@@ -338,7 +358,7 @@ class Repository:
         text = json.dumps(codec.encode(backup), indent=1).encode()
         with tempfile.TemporaryFile(dir=RUNTIME) as file:
             os.pwrite(file.fileno(), text, 0)
-            tag = f"--tag={RECORD}{base64.b64encode(zlib.compress(text)).decode()}"
+            tag = f"--tag={format_tag(RECORD, text)}"
             self.restic("backup", "--stdin", "--stdin-filename=backup.json", tag, stdin=file.fileno())
 
     def restore_files(self, snapshot: str, folders: Mapping[str, Path]) -> None:

@@ -21,7 +21,7 @@ from ..messages.database_calls import SaveDatabases
 from ..messages.errors import CtlError
 from ..messages.protection import ARRIVED_EMPTY, LOG, SNAPSHOT, UPLOAD, VOLUME, RestoredVolume, RestorePlan
 from ..messages.volumes import BACKUP, BEFORE, STANDBY, Marker
-from . import database_tasks, pool, received_logs, recovery_windows, volume_tasks
+from . import database_tasks, log_archive, pool, received_logs, recovery_windows, volume_tasks
 from .backups import find_subvolume
 from .owners import adopt_owners, has_files
 from .programs import output
@@ -136,6 +136,9 @@ def _stage_backup(plan: RestorePlan, repository: Repository) -> None:
             f"cannot read {plan.title} from {repository.address} ({error}): repair the repository, or take an earlier"
             " backup from 'flotilla backup ls'"
         ) from None
+    if plan.until:
+        restored = {one.source.name: folders[one.volume.name].resolve() for one in plan.volumes}
+        log_archive.roll_forward(repository, plan, restored)
 
 
 def _stage_copies(plan: RestorePlan) -> None:

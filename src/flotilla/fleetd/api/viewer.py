@@ -178,7 +178,7 @@ RESOURCES: dict[str, Filter | None] = {
             backup_error=_hide,
             verified=_each(_record("finding time", evidence=_hide)),
             volume=_VOLUME,
-            windows=_record("first last volumes"),
+            windows=_record("first last volumes archived"),
             standby=_record(
                 "host time is_pending lossless unsaved",
                 verdict=_record("finding time", evidence=_hide),

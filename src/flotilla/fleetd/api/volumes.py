@@ -52,8 +52,9 @@ def _check_operation(wanted: OperationRequest) -> None:
         raise ApiError(400, f"token is {quote(wanted.token)}: give 16 random hexadecimal digits")
     if wanted.origin not in (origins := (VOLUME, UPLOAD) if wanted.destination else (BACKUP, STANDBY, LOG, VOLUME, "")):
         raise ApiError(400, f"origin is {quote(wanted.origin)}: give one of {', '.join(filter(None, origins))}")
-    if not 0 <= wanted.until < 2**37:
-        raise ApiError(400, f"until is {wanted.until}: give seconds since the epoch")
+    for key, seconds in {"until": wanted.until, "log_until": wanted.log_until}.items():
+        if not 0 <= seconds < 2**37:
+            raise ApiError(400, f"{key} is {seconds}: give seconds since the epoch")
     for name in filter(None, (wanted.source, wanted.destination)):
         check_volume(wanted.machine or "0" * 32, name)
     if not wanted.destination:

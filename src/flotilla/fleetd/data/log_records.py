@@ -10,6 +10,7 @@ from dataclasses import replace
 from ... import etcd as e
 from ...messages.commit_logs import CommitLog, LogPhase
 from ...messages.recovery_windows import RecoveryWindow
+from ...messages.volumes import BACKUP
 from ...store.model import encode_record
 from ..leader.loop import LeaderLoop
 from ..leader.records import ClusterRecords
@@ -50,10 +51,12 @@ def list_lossless(own: Protected, users: Users, records: ClusterRecords) -> tupl
 
 
 def list_windows(records: ClusterRecords, application: str) -> list[RecoveryWindow]:
-    """Return the times that an application's logs on present machines give, as last reported, the earliest first."""
+    """Return the times that an application's logs give now, as last reported, the earliest first."""
     stored = records.get_protection(application).windows
-    machines = (one for one in stored if (one, application) in records.snapshots and not records.is_gone(one))
-    return sorted((window for machine in machines for window in stored[machine]), key=lambda one: one.first)
+    places = (
+        one for one in stored if one == BACKUP or (one in records.presence and (one, application) in records.snapshots)
+    )
+    return sorted((window for place in places for window in stored[place]), key=lambda one: one.first)
 
 
 async def write_log(leader: LeaderLoop, client: e.Etcd, application: str, new: CommitLog | None) -> bool:

@@ -28,7 +28,7 @@ from ...messages.volumes import (
     advise_on_loss,
 )
 from ..leader.conflicts import awaits_backup
-from ..leader.notices import Notice
+from ..leader.notices import LATER, Notice
 from ..leader.records import ClusterRecords
 from ..leader.verifications import judge_verification
 from .kept_copies import list_emptied_notices
@@ -54,7 +54,7 @@ def _judge_backup(volume: Volume, record: Protection, verified: Mapping[str, Ver
         return 0, failure or f"its last backup is not proved, as {saved.doubt}"
     if record.backup.local_to == volume.machine:
         return 0, failure or "its backups are on its own machine: give backup a target elsewhere"
-    return record.rewound.get(volume.id, record.backup.time), failure or record.warning
+    return record.rewound.get(volume.id, record.backup.time), failure or record.warning or record.log_error
 
 
 def _describe_risk(status: VolumeStatus) -> str:
@@ -99,6 +99,9 @@ def list_data_notices(records: ClusterRecords) -> Iterator[Notice]:
     """Yield the notices about copies of data."""
     yield from list_standby_notices(records)
     yield from list_emptied_notices(records)
+    for name, record in records.protections.items():
+        if record.log_error and record.backup_due:
+            yield Notice("release", f"{name} backup log", f"{name}: {record.log_error}", lasts=LATER)
 
 
 class Statuses:

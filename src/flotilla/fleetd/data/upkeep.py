@@ -29,6 +29,7 @@ from . import window_upkeep
 from .commit_logs import CommitLogs
 from .inventory import list_global_data
 from .kept_copies import is_snapshot
+from .log_archive import LogArchives
 from .moves import Move
 from .standby import OVERDUE, Standbys, fault_of, is_overdue, may_fail_over, needless
 from .standby_checks import CHECK_SECONDS, Readiness
@@ -55,7 +56,7 @@ class VolumeUpkeep:
         self._leader, self._etcd, self._ask = leader, client, ask
         self._worker = Worker(leader, client, ask)
         self._readiness = Readiness(self._worker)
-        self._logs = CommitLogs(self._worker)
+        self._logs, self._archives = CommitLogs(self._worker), LogArchives(self._worker)
         self._standbys = Standbys(self._worker, self._readiness, self._logs.outgrown)
         self._inventories: dict[str, set[object]] = {}
         """By machine, what the records said of it when it last told what it has."""
@@ -116,6 +117,7 @@ class VolumeUpkeep:
             yield from self._standby_work(users)
             yield from self._logs.list_work(users)
             yield from window_upkeep.list_work(self._worker, users)
+        yield from self._archives.list_work()
         yield from self._list_written_work()
         yield from self._list_inventory_work()
         for key, volume in list(records.volumes.items()):

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from dataclasses import replace
 from functools import partial
 
@@ -14,6 +14,7 @@ from ... import etcd as e
 from ...messages.commit_logs import LogPhase
 from ...messages.protection import Protection
 from ...messages.volume_calls import SurveyWindows
+from ...messages.volumes import BACKUP
 from ...store.model import encode_record
 from ..leader.records import ClusterRecords
 from .commit_logs import Work
@@ -47,6 +48,12 @@ def list_work(worker: Worker, users: Users) -> Iterator[tuple[Hashable, Hashable
             yield subject, (*subject, *state), rest, partial(_survey, worker, machine, name)
 
 
+async def change_protection(worker: Worker, application: str, change: Callable[[Protection], Protection]) -> None:
+    """Change an application's record as it is now, and return when the leader knows of it. Raises EtcdError."""
+    while (new := change(record := worker.leader.records.get_protection(application))) != record:
+        await worker.leader.await_write(_write(worker, new))
+
+
 async def _write(worker: Worker, record: Protection) -> int:
     key = worker.leader.keys.protection(record.application)
     guards = [worker.leader.guard, e.if_mod(key, worker.leader.records.mod(key))]
@@ -57,9 +64,10 @@ async def _write(worker: Worker, record: Protection) -> int:
 async def _survey(worker: Worker, machine: str, name: str) -> None:
     leader = worker.leader
     found = (await worker.call(machine, make_survey(leader.records, name, time.time()))).windows
-    while True:
-        record, stored = leader.records.get_protection(name), leader.records.snapshots
-        windows = {one: own for one, own in {**record.windows, machine: found}.items() if own and (one, name) in stored}
-        if windows == record.windows:
-            return
-        await leader.await_write(_write(worker, replace(record, windows=windows)))
+
+    def change(record: Protection) -> Protection:
+        places = {BACKUP, *(one for one, application in leader.records.snapshots if application == name)}
+        windows = {**record.windows, machine: found}
+        return replace(record, windows={place: own for place, own in windows.items() if own and place in places})
+
+    await change_protection(worker, name, change)

@@ -22,6 +22,7 @@ from ...messages.volumes import Volume, advise_on_loss, size_text
 from ...plan.backups import choose_method, digest_settings, list_dumps
 from ...store.model import Unit
 from ..data.inventory import list_global_data
+from ..data.log_archive import find_continuing_log
 from ..data.migrations import list_applied
 from ..data.users import Users
 from ..data.volume_store import VolumeStore
@@ -294,6 +295,7 @@ async def make_backup(run: Run) -> None:
         await run.change(lambda record: replace(record, tried=tried))
         await run.note(result=(f"{address} has backups of other data, so the first backup waits for its time.",))
         return
+    log = find_continuing_log(run.records, run.deployment)
     try:
         backup = await _save(run, calls)
     except WorkError:
@@ -306,6 +308,9 @@ async def make_backup(run: Run) -> None:
         return
     keep_from = compute_keep_from(run.record, settings.keep_seconds or 0, backup.time)
     backup = replace(backup, cluster=cluster, host=run.records.host_name(min(calls)))
+    # the standby machine does not reach a target on another's disk
+    if log == find_continuing_log(run.records, run.deployment) and not backup.local_to:
+        backup = replace(backup, log=log)
     backup, lack = await _save_release(run, min(calls), backup, file)
     unpruned = await run.worker.call(min(calls), CommitBackup(file, run.token, backup, keep_from))
     warning = "; ".join(filter(None, (lack, unpruned)))

@@ -18,6 +18,7 @@ from functools import partial
 from typing import NamedTuple
 
 from ... import etcd as e
+from ...messages.commit_logs import LogPhase
 from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.protection import CHECK, MIGRATE, RESTORE, STOP, VERIFY, Operation, Protection
 from ...messages.releases import DEPLOYING, FAILED, Application, ReleaseStatus
@@ -26,6 +27,9 @@ from ...plan.backups import digest_settings
 from ...runtime.tasks import cancel_and_wait
 from ...spec.deployment import Deployment
 from ...spec.protection import NEVER
+from ..data.log_archive import is_archived
+from ..data.log_records import describe_situation, get_log
+from ..data.log_rule import is_on_its_way
 from ..data.migrations import has_stopped_service, list_pending
 from ..data.users import Users
 from ..data.volume_store import Ask
@@ -52,6 +56,8 @@ RETRY = {BACKUP: 300.0, STOP: 3600.0, CHECK: 86400.0, MIGRATE: 300.0}
 REMOVAL_RETRY = 60.0
 #: Seconds after a first release, or a change of the leader as in an upgrade, without an unasked verification.
 SETTLE_SECONDS = 3600.0
+#: The least seconds between the end of a backup and one that a new log brings about.
+LOG_BACKUP_SECONDS = 900.0
 #: ``Protection.tried`` before the first backup.
 UNTRIED = "-"
 
@@ -65,6 +71,8 @@ class Schedule(NamedTuple):
     target: str = ""
     """The address of the repository."""
     verifies_unasked: bool = False
+    is_archived: bool = False
+    """Whether the log of a database goes to the target too."""
 
 
 def read_schedule(deployment: Deployment) -> Schedule:
@@ -74,7 +82,7 @@ def read_schedule(deployment: Deployment) -> Schedule:
     events = {BACKUP: deployment.backup.times, CHECK: "", VERIFY[BACKUP]: times} if deployment.backup else {}
     events |= {VERIFY[STANDBY]: times} if any(one.standby for one in deployment.services) else {}
     address = deployment.backup.locate_repository(deployment.name) if deployment.backup else ""
-    return Schedule(events, digest_settings(deployment), address, verifies_unasked=not asked)
+    return Schedule(events, digest_settings(deployment), address, not asked, is_archived(deployment))
 
 
 def awaits_data(records: ClusterRecords, application: str) -> bool:
@@ -90,7 +98,23 @@ def needs_first_backup(records: ClusterRecords, record: Protection, schedule: Sc
     own = users.protected.get(record.application)
     if own and not (own.copy and own.copy.is_of(own.volumes)):  # its volumes may be entering the pool
         return False
+    log = get_log(records, record.application)
+    if schedule.is_archived and is_on_its_way(log, describe_situation(record.application, users, records)):
+        return False  # the log is to continue the backup
     return any(one.used or one.key in records.found for one in users.list_data(record.application))
+
+
+def needs_backup_for_log(records: ClusterRecords, record: Protection, schedule: Schedule) -> bool:
+    """Whether a log continues no backup, as after a restart of its database, and one would pause nothing."""
+    log, last = get_log(records, record.application), record.backup
+    if not (schedule.is_archived and log.phase is LogPhase.SYNCHRONOUS and last) or last.log == log.number:
+        return False
+    users = Users(records)
+    own, data = users.protected.get(record.application), users.list_data(record.application)
+    # a restore takes the newest backup, which must not be one of data that have begun anew
+    is_known = record.tried == schedule.settings and all(map(last.has, data))
+    is_pooled = own is not None and {one.key for one in data} <= {one.key for one in own.volumes}
+    return is_known and is_pooled and not (last.local_to or awaits_data(records, record.application))
 
 
 def is_suspect(record: Protection) -> bool:
@@ -322,6 +346,8 @@ class Operations:
         record = replace(record, backup_due=due.get(BACKUP, 0))
         is_first = due.get(BACKUP, 0) > now and needs_first_backup(records, record, schedule)
         due |= {BACKUP: 0.0} if is_first else {}
+        if BACKUP in due and needs_backup_for_log(records, record, schedule):
+            due[BACKUP] = min(due[BACKUP], find_base(record, BACKUP, now) + LOG_BACKUP_SECONDS)
         releases = records.applications[name].releases if name in records.applications else ()
         times = {kind: delay_retry(record, kind, moment) for kind, moment in due.items()}
         # the release may have mended what has made the last one fail

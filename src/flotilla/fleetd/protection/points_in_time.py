@@ -6,15 +6,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field, replace
 
+from ...messages.data_calls import FindLogWindows
+from ...messages.log_archive import join_windows
 from ...messages.machine_requests import MachineRequest
-from ...messages.protection import LOG, RestorePlan, SavedVolume
+from ...messages.protection import LOG, Backup, RestorePlan, SavedVolume
+from ...messages.recovery_windows import RecoveryWindow
 from ...messages.times import time_text
-from ...messages.volume_calls import SurveyWindows, WindowReport
+from ...messages.volume_calls import SurveyWindows
 from ...messages.volumes import StoredSnapshot
 from ..data.log_records import describe_situation, get_log, list_windows
-from ..data.users import RefusedError, Users
+from ..data.users import Users
 from ..data.volume_store import Ask
 from ..leader.records import ClusterRecords
 from .restore_plan import Copy
@@ -27,43 +31,76 @@ def has_log(records: ClusterRecords, application: str) -> bool:
     return bool(is_streamed or list_windows(records, application))
 
 
-def _describe(machine: str, base: StoredSnapshot, databases: tuple[str, ...], second: int) -> Copy:
-    minutes, seconds = divmod(max(second - int(base.time), 0), 60)
-    others = ", ".join(sorted(base.generations.keys() - databases))
-    line = (
+def _explain(databases: Sequence[str], volumes: Iterable[str], second: int, kind: str, time: float) -> str:
+    hours, seconds = divmod(max(second - int(time), 0), 3600)
+    age = f"{hours} h {seconds // 60} min" if hours else f"{seconds // 60} min {seconds % 60} s"
+    others = ", ".join(sorted({*volumes}.difference(databases)))
+    return (
         f"PostgreSQL in {', '.join(databases)} is as of {time_text(second)}. All other files"
-        f"{others and f', and so {others},'} are from the snapshot of {time_text(base.time)}, which is"
-        f" {minutes} min {seconds} s older."
+        f"{others and f', and so {others},'} are from the {kind} of {time_text(time)}, which is {age} older."
     )
+
+
+def _describe(machine: str, base: StoredSnapshot, databases: Sequence[str], second: int) -> Copy:
+    line = _explain(databases, base.generations, second, "snapshot", base.time)
     plan = RestorePlan(LOG, base.application, time=second, snapshot=base.name, lines=(line,))
     volumes = [(name, SavedVolume(name, base.source, base.ids.get(name, ""))) for name in base.generations]
     return Copy(plan, volumes, machine, base.migrations)
 
 
-def choose(application: str, second: int, reports: Mapping[str, WindowReport], failures: list[str]) -> Copy:
-    """Return the copy that gives a second, from the reports by machine. Pure. Raises RefusedError.
+def add_log(copy: Copy, backup: Backup, second: int, databases: Sequence[str] = ()) -> Copy:
+    """Return the copy of a backup with its log until a second; with a line for people if ``databases`` are given."""
+    line = _explain(databases, (one.name for one in backup.volumes), second, "backup", backup.time)
+    lines = (*copy.plan.lines, *[line] * bool(databases))
+    return replace(copy, plan=replace(copy.plan, log=backup.log, until=second, lines=lines))
 
-    :param failures: why each machine that may have a log has not answered
+
+@dataclass
+class Search:
+    """Looks for a copy that gives a second of an application, and notes what it finds instead.
+
+    :ivar windows: the times that could be had
+    :ivar failures: why each place that may have a log could not be asked
     """
-    if found := {machine: report.base for machine, report in reports.items() if report.base}:
-        machine = max(found, key=lambda one: found[one].name)
-        return _describe(machine, found[machine], reports[machine].volumes, second)
-    windows = sorted((window for report in reports.values() for window in report.windows), key=lambda one: one.first)
-    reach = f"reaches from {', and from '.join(one.text for one in windows)}" if windows else "reaches no time now"
-    raise RefusedError(
-        f"{application} cannot be had as of {time_text(second)}, and nothing is changed: its log {reach}"
-        f"{''.join(f'; {text}' for text in failures)}. Give a time that it reaches"
-    )
 
+    ask: Ask
+    records: ClusterRecords
+    application: str
+    windows: list[RecoveryWindow] = field(default_factory=list)
+    failures: list[str] = field(default_factory=list)
 
-async def find(ask: Ask, records: ClusterRecords, call: SurveyWindows) -> Copy:
-    """Return the copy that gives the second of a call, from any machine with snapshots. Raises RefusedError."""
-    machines = sorted(machine for machine, name in records.snapshots if name == call.application)
-    present = [machine for machine in machines if not records.is_gone(machine)]
-    answers = await asyncio.gather(*(ask(machine, MachineRequest.of(call)) for machine in present))
-    reports = dict(zip(present, answers, strict=True))
-    failures = [f"{records.host_name(one)} is not present" for one in machines if one not in present]
-    failures += [f"{records.host_name(one)}: {report.failure}" for one, report in reports.items() if report.failure]
-    return choose(
-        call.application, call.second, {one: own.get(SurveyWindows) for one, own in reports.items()}, failures
-    )
+    async def ask_standbys(self, call: SurveyWindows) -> Copy | None:
+        """Return the copy that gives the second of a call, if a machine with snapshots has it."""
+        records, found = self.records, []
+        machines = sorted(machine for machine, name in records.snapshots if name == self.application)
+        present = [machine for machine in machines if not records.is_gone(machine)]
+        self.failures += [f"{records.host_name(one)} is not present" for one in machines if one not in present]
+        answers = await asyncio.gather(*(self.ask(machine, MachineRequest.of(call)) for machine in present))
+        for machine, answer in zip(present, answers, strict=True):
+            self.failures += [f"{records.host_name(machine)}: {answer.failure}"] * bool(answer.failure)
+            self.windows += (report := answer.get(SurveyWindows)).windows
+            found += [_describe(machine, report.base, report.volumes, call.second)] if report.base else []
+        return max(found, key=lambda copy: copy.plan.snapshot, default=None)
+
+    async def ask_target(
+        self, readers: Iterable[str], settings: str, backups: Sequence[Backup]
+    ) -> list[tuple[Backup, RecoveryWindow]]:
+        """Return those of these backups that a log at the target continues, each with the seconds that it gives."""
+        failure = ""
+        for machine in readers if any(backup.log for backup in backups) else ():
+            if not (report := await self.ask(machine, MachineRequest.of(FindLogWindows(settings)))).failure:
+                found = report.get(FindLogWindows)
+                self.windows += join_windows(found.get(backup.id) for backup in backups)
+                return [(backup, found[backup.id]) for backup in backups if backup.id in found]
+            failure = f"the log at its backup target cannot be read: {report.failure}"
+        self.failures += [failure] * bool(failure)
+        return []
+
+    def explain(self, second: int) -> str:
+        """Return why a second cannot be had, with the times that can."""
+        texts = [window.text for window in sorted(self.windows, key=lambda one: one.first)]
+        reach = f"reaches from {', and from '.join(texts)}" if texts else "reaches no time now"
+        return (
+            f"{self.application} cannot be had as of {time_text(second)}, and nothing is changed: its log"
+            f" {'; '.join([reach, *self.failures])}. Give a time that it reaches"
+        )

@@ -90,6 +90,10 @@ def rank_readers(records: ClusterRecords, application: str) -> list[str]:
     )
 
 
+def _list_readers(records: ClusterRecords, application: str, first: str) -> list[str]:
+    return sorted(rank_readers(records, application), key=first.__ne__)[:READERS]
+
+
 def _require_copy(kind: str, deployment: Deployment) -> None:
     name = deployment.name
     if not deployment.services:
@@ -129,7 +133,7 @@ class Requests:
         if not settings:
             _require_copy(BACKUP, deployment)
         failures, known = [], records.get_protection(deployment.name).get_repository_in_use(records.volumes.values())
-        for machine in sorted(rank_readers(records, deployment.name), key=first.__ne__)[:READERS]:
+        for machine in _list_readers(records, deployment.name, first):
             if not (report := await self._ask(machine, MachineRequest.of(ListBackups(settings, known=known)))).failure:
                 cluster = await clusters.read_id(self._etcd, self._keys)
                 return clusters.mark_owners(report.get(ListBackups), cluster, records.volumes.values())
@@ -152,15 +156,53 @@ class Requests:
             return None
         await asyncio.sleep(min(max(second + 1 - time.time(), 0), 1))  # the present second has to be over
         now, records = time.time(), await self._volumes.read_records()
+        search = points_in_time.Search(self._ask, records, name)
+        if copy := await search.ask_standbys(make_survey(records, name, now, second)):
+            return copy
+        if not may_be_backup:
+            raise RefusedError(search.explain(second))
         try:
-            return await points_in_time.find(self._ask, records, make_survey(records, name, now, second))
+            listing = await self._list(records, deployment, settings, request.machine)
         except RefusedError as error:
-            if not may_be_backup:
-                raise
-            with suppress(RefusedError):  # the restore that is advised says what is wrong with the repository
-                if second in (int(one.time) for one in (await self._list(records, deployment, settings)).backups):
-                    return None
-            raise RefusedError(f"{error}, or take the last backup before it with --from backup") from None
+            search.failures.append(str(error))
+            raise RefusedError(search.explain(second)) from None
+        if second in (int(one.time) for one in listing.backups):
+            return None
+        own = [one for one in listing.backups if one.is_own is not False]
+        backups = own if own and own[0].time < second else listing.backups
+        for backup, window in reversed(
+            await search.ask_target(_list_readers(records, name, request.machine), settings, backups)
+        ):
+            if window.first <= second <= window.last:
+                copy = restore_plan.choose_backup(listing, replace(request, until=backup.time), settings, newest)
+                return points_in_time.add_log(copy, backup, second, window.volumes)
+        raise RefusedError(f"{search.explain(second)}, or take the last backup before it with --from backup")
+
+    async def _find_backup(
+        self, records: ClusterRecords, request: OperationRequest, deployment: Deployment, settings: str
+    ) -> Copy:
+        """Lost data come back with their log. Who replaces sound ones wants an earlier state."""
+        name, listing = deployment.name, await self._list(records, deployment, settings, request.machine)
+        until = request.until or restore_plan.choose_time(records, name, listing)
+        newest = records.get_protection(name).backup
+        copy = restore_plan.choose_backup(listing, replace(request, until=until), settings, newest)
+        backup = next(one for one in reversed(listing.backups) if one.time == copy.plan.time)
+        if request.log_until:
+            return points_in_time.add_log(copy, backup, request.log_until)
+        if request.origin or not backup.log or int(request.until) == int(backup.time):
+            return copy
+        if request.until:  # as on a new cluster, which knows of no log
+            return await self._find_second(records, request, deployment, settings) or copy
+        own = [one for one in records.volumes.values() if one.application == name and not one.copy_of]
+        if until or (own and not any(restore_plan.is_lost(one, records) for one in own)):
+            return copy
+        search = points_in_time.Search(self._ask, records, name)
+        for _backup, window in await search.ask_target(
+            _list_readers(records, name, request.machine), settings, [backup]
+        ):
+            return points_in_time.add_log(copy, backup, window.last, window.volumes)
+        warnings = tuple(f"the commits since that backup stay lost, as {text}" for text in search.failures)
+        return replace(copy, plan=replace(copy.plan, warnings=warnings))
 
     async def _find_copy(self, records: ClusterRecords, request: OperationRequest, deployment: Deployment) -> Copy:
         settings = request.settings or deployment.backup_settings
@@ -183,10 +225,7 @@ class Requests:
                 f" volume cp FOLDER {lost[0]}:', or begin without them: 'flotilla volume rm {lost[0]}'"
             )
         if origin == BACKUP:
-            listing = await self._list(records, deployment, settings, request.machine)
-            until = request.until or restore_plan.choose_time(records, deployment.name, listing)
-            newest = records.get_protection(deployment.name).backup
-            copy = restore_plan.choose_backup(listing, replace(request, until=until), settings, newest)
+            copy = await self._find_backup(records, request, deployment, settings)
         else:
             copy = restore_plan.find_copy(records, replace(request, origin=origin))
         if copy.plan.origin == STANDBY and request.until and int(copy.plan.time) > request.until:
@@ -242,6 +281,9 @@ class Requests:
         try:
             if (saved := await self._read_saved(files, plan)).secrets:
                 known = (await SecretStore(files).read(plan.application))[0]
+                # the log has the change of a password that was set after the backup
+                newer = {name for name, secret in known.secrets.items() if plan.time < secret.time <= plan.until}
+                saved = replace(saved, secrets={name: one for name, one in saved.secrets.items() if name not in newer})
                 volumes = [restored.volume.name for restored in plan.volumes]
                 choice = saved_secrets.choose(saved, known, release, volumes, plan.is_foreign)
             warnings, doubted = await judge_secrets(ReleaseStore(files), history, release, plan, saved.secrets)
@@ -254,7 +296,7 @@ class Requests:
             raise RefusedError(
                 f"{choice.returning[0]} has to go back too, and not all machines can do that yet: finish site.yml"
             )
-        warnings += returning_secrets.list_warnings(plan, choice)
+        warnings += (*plan.warnings, *returning_secrets.list_warnings(plan, choice))
         plan = replace(
             plan,
             secrets=(*choice.missing, *choice.returning),

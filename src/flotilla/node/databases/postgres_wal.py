@@ -168,6 +168,38 @@ def name_last_segment(log: Path) -> str:
     return max((path.stem for path in log.iterdir() if _SEGMENT.fullmatch(path.name)), default="")
 
 
+def find_first(start: int, data: Path) -> int:
+    """Return the position from which a data directory needs a log that has begun at ``start``."""
+    return max(start, _read_control(data)[1])
+
+
+def export(log: Path, first: int, folder: Path) -> list[Segment]:
+    """Put the segments from a position on into a new folder, and return them. The receiver may go on meanwhile.
+
+    Raises FileNotFoundError if that has just completed one.
+    """
+    folder.mkdir()
+    listed = list_segments(log)
+    for segment in (one for one in listed if one.end > first):
+        if not segment.path.suffix:
+            os.link(segment.path, folder / segment.path.name, follow_symlinks=False)
+            continue
+        with _open(segment.path) as file:
+            # the first reading may be overtaken, and so have a hole; all that it has seen is whole in the second
+            size = len(file.read().rstrip(b"\0"))
+            (folder / segment.path.name).write_bytes(os.pread(file.fileno(), size, 0).ljust(segment.size, b"\0"))
+    if listed[-1:] != list_segments(log)[-1:]:  # a listing may miss a file that is being renamed
+        raise FileNotFoundError(f"the segments in {log} have changed")
+    return list_segments(folder)
+
+
+def drop_completed(log: Path) -> None:
+    """Remove the beginnings of those segments that a folder also has whole."""
+    for path in log.glob("*.partial"):
+        if path.with_suffix("").exists():
+            path.unlink()
+
+
 def _is_part(received: bytes, own: bytes) -> bool:
     """Whether a page has nothing but what another one has. After a power cut any of its sectors may lack its end."""
     sectors = range(0, len(received), _SECTOR)
