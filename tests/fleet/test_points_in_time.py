@@ -79,6 +79,15 @@ def test_a_second_comes_back_as_a_clone_and_in_place_and_one_out_of_reach_stops_
     assert all(one.in_pool for _letter, plan in staged for one in plan.volumes)
 
 
+def test_a_clone_of_the_standby_copy_of_lost_data_leaves_its_receiver_alone(database, shop, staged):  # noqa: F811
+    database.deploy()
+    shop.cluster.volumes["a"].discard("shop_data")
+    wait("the loss", SECONDS, lambda: "is gone" in shop.ok("volume", "ls", "--format=json"), pause=1)
+    assert "also gets the later commits" in shop.ok("restore", "--dry-run", "--from=standby")
+    shop.ok(*CLONE, "--from=standby")
+    assert [(plan.origin, plan.with_log) for _letter, plan in staged] == [("standby", False)]
+
+
 def test_a_backup_stands_in_for_the_log_only_when_it_is_asked_for(database, shop):
     database.deploy("standby: 1h" + BACKUP)
     wait("the first backup", SECONDS, lambda: shop.cluster.backups, pause=0.1)

@@ -248,6 +248,8 @@ class Requests:
             raise PlanError(str(error)) from None
         if copy.machine and records.is_gone(copy.machine):
             raise PlanError(f"that copy is on {records.host_name(copy.machine)}, which is not present: bring it back")
+        if copy.plan.origin == STANDBY:  # to add the log would stop its receiver, for which production may wait
+            copy = replace(copy, plan=replace(copy.plan, with_log=False, lines=()))
         is_snapshot = copy.plan.origin in (STANDBY, LOG)
         volumes = (
             RestoredVolume(
