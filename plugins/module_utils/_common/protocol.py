@@ -13,7 +13,7 @@ from typing import NamedTuple
 #: The version of the collection, for modules, which have no galaxy.yml; "make release" sets it.
 RELEASE = "5.0.0"
 #: The number of all formats together: of requests about applications and volumes, and of what a cluster stores.
-PROTOCOL = 5
+PROTOCOL = 6
 #: The lowest protocol of a cluster that site.yml upgrades.
 OLDEST_UPGRADABLE = 2
 #: In requests about applications and volumes, and in all answers: the sender's :class:`Version`.
