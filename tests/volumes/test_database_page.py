@@ -29,12 +29,15 @@ def import_images(lab, folder):
         archive.add(programs.parent)
     shared = [one for one in images.SERVERS["postgres:17"] if "/var/lib/postgresql" not in one]
     of_18 = ("ENV PG_MAJOR=18", "ENV PGDATA=/var/lib/postgresql/18/docker", "VOLUME /var/lib/postgresql")
-    for name, path, changes in (
-        ("shop:1.4", servers, ('CMD ["sleep", "100000"]', "STOPSIGNAL SIGKILL")),
-        ("postgres:17", servers, (*images.SERVERS["postgres:17"], f"ENV PG_MAJOR={major}", "STOPSIGNAL SIGINT")),
-        ("postgres:18", folder / "18.tar", (*shared, *of_18, f"ENV PATH={programs}:/usr/bin", "STOPSIGNAL SIGINT")),
+    for name, path, signal, changes in (
+        ("shop:1.4", servers, "SIGKILL", ('CMD ["sleep", "100000"]',)),
+        ("postgres:17", servers, "SIGINT", (*images.SERVERS["postgres:17"], f"ENV PG_MAJOR={major}")),
+        ("postgres:18", folder / "18.tar", "SIGINT", (*shared, *of_18, f"ENV PATH={programs}:/usr/bin")),
     ):
         importing = shlex.join(["docker", "import", *(f"--change={one}" for one in changes), "-", name])
+        # docker 20.10 takes an image's STOPSIGNAL only from a container
+        importing += f" && docker create --name=base --stop-signal={signal} {name}"
+        importing += f" && docker commit base {name} && docker rm --volumes base"
         with path.open("rb") as archive:
             subprocess.run([*lab.ssh(lab.hosts[1]), importing], stdin=archive, check=True, timeout=SECONDS)
     (folder / "18.tar").unlink()
