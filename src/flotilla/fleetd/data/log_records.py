@@ -18,7 +18,7 @@ from .log_rule import Situation, is_lossless
 from .users import Protected, Users
 
 #: The first protocol whose leader lets commits go on when a log ends.
-_SINCE = 5
+_SINCE = 6
 
 
 def get_log(records: ClusterRecords, application: str) -> CommitLog:
