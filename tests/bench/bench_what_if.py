@@ -64,9 +64,9 @@ def make_cluster() -> ClusterRecords:
 
 def main() -> int:
     records, begun = make_cluster(), time.process_time()
-    losses = what_if.predict_deaths(records, {})
+    losses = list(what_if.predict_deaths(records, {}))
     seconds, begun = time.process_time() - begun, time.process_time()
-    what_if.find_new_costs(records, list_units(APPLICATIONS), ())
+    list(what_if.find_new_costs(records, list_units(APPLICATIONS), ()))
     print(f"the plan of a new application: {time.process_time() - begun:.2f} s")
     effects = Counter(cost.effect.value for loss in losses for cost in loss.costs)
     print(f"{len(losses)} machines, {len(records.assigns)} replicas: {seconds:.2f} s (goal {GOAL} s); {dict(effects)}")

@@ -14,19 +14,75 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.status impo
 from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
+from test_commit_logs import database  # noqa: F401
 from test_flotilla import builds  # noqa: F401
 from test_standby import runs_on, second, write  # noqa: F401
 from test_viewer import as_viewer
 
 from flotilla.common.unit.records import BUILT
 from flotilla.etcd import op_put
+from flotilla.fleetd.leader import notices
 from flotilla.fleetd.releases import forecasts, what_if
 from flotilla.fleetd.releases.simulation import Simulation
+from flotilla.messages.commit_logs import Survey
 from flotilla.store.model import encode_record
 
 # ruff: noqa: F811
 DB = "db: {image: db, volumes: ['data:/data']}"
 ON_EACH = "name: shop\nservices: {web: {image: web, deploy: {replicas: %d, placement: {max_replicas_per_node: 1}}}}"
+
+
+def count_members(shop: Shop, count: int) -> None:
+    """Write what the leader's notifier does, which this cluster lacks."""
+    record = notices.Record(etcd={f"https://member-{number}:2379": True for number in range(count)})
+    api = shop.cluster.api
+    shop.cluster.run(api.etcd.txn([], [op_put(api.keys.notices, notices.encode(record))]))
+
+
+@pytest.fixture(autouse=True)
+def _three_members(request) -> None:
+    if "shop" in request.fixturenames:
+        count_members(request.getfixturevalue("shop"), 3)
+
+
+def test_nothing_is_promised_before_the_members_of_etcd_are_counted(shop: Shop) -> None:
+    count_members(shop, 0)
+    assert "may die is not known: the leader has not counted the members of etcd" in shop.ok("status")
+    assert json.loads(shop.ok("status", "--format=json"))["what_if"]["may_die"] is False
+
+
+def test_a_forecast_is_computed_again_only_after_a_change(shop: Shop, monkeypatch) -> None:
+    predict, calls = what_if.predict_deaths, []
+    monkeypatch.setattr(what_if, "predict_deaths", lambda *given: calls.append(1) or predict(*given))
+    assert ("Any one machine may die" in shop.ok("status"), "Any one" in shop.ok("status"), calls) == (True, True, [1])
+    count_members(shop, 2)
+    assert "Not every machine may die" in shop.ok("status")
+
+
+def test_a_synchronous_log_keeps_commits_and_stalls_them_without_its_receiver(shop: Shop, database) -> None:
+    database.deploy()
+    database.await_promise()
+    said, host = shop("status")[1], database.status().standby.host
+    assert "Any one machine may die, at the cost of a failover." in said
+    assert f"would fail over, and lose in shop_data no commit (standby on {host}); in shop_more changes since" in said
+    assert f"If {host} dies: commits in shop_data would stall for some seconds\n" in said
+    count_members(shop, 2)
+    assert f"If {host} dies: commits in shop_data would stall until etcd is back\n" in shop("status")[1]
+
+
+def test_a_database_without_a_log_goes_back_and_one_that_does_not_save_further(shop: Shop, database) -> None:
+    database.found = Survey(notes=("MySQL in shop_data goes back to that copy",))
+    database.deploy()
+    wait("its verdict", SECONDS, lambda: database.status().standby.verdict.is_proved, pause=0.2)
+    said = shop("status")[1]
+    assert "db of shop would fail over, and lose changes since 2" in said
+    assert ("no commit" in said, "stall" in said) == (False, False)
+
+    records = shop.cluster.run(shop.cluster.store.read_records())
+    for key, snapshot in records.snapshots.items():
+        records.snapshots[key] = replace(snapshot, unsaved={"shop_more": "Redis does not save"})
+    (text,) = next(what_if.predict_deaths(records, {})).list_sentences()
+    assert "; in shop_more changes since its database's last save" in text
 
 
 def test_replicas_that_start_elsewhere_cost_nothing_and_data_make_a_service_wait(shop: Shop) -> None:
@@ -39,7 +95,10 @@ def test_replicas_that_start_elsewhere_cost_nothing_and_data_make_a_service_wait
     assert "If core-a dies: db of shop would wait for the machine, and without its disk lose everything\n" in said
     assert "If core-b or core-c dies: nothing is lost\n" in said
     assert json.loads(text := shop.ok("status", "--format=json"))["what_if"]["may_die"] is False
-    assert list_costs({"stdout": text})[::2] == ["Not every machine may die: not core-a.", "core-b: nothing is lost"]
+    assert list_costs({"stdout": text})[::2] == [
+        "Not every machine may die: not core-a.",
+        "  If core-b or core-c dies: nothing is lost",
+    ]
 
     assert "all that runs would go on running" in shop.ok("drain", "--dry-run", "core-a")
     assert "db of shop would wait" in shop.refused("drain", "--dry-run", "--keep-volumes", "core-a")
@@ -98,8 +157,14 @@ def test_a_route_that_one_machine_serves_is_lost_with_it(shop: Shop) -> None:
     network = replace(network, routes=tuple(replace(one, metadata=("edge=yes",)) for one in network.routes))
     shop.cluster.run(api.etcd.txn([], [op_put(api.keys.network("shop"), encode_record(network))]))
     assert "If core-c dies: no machine would serve the routes of shop at port 80\n" in shop.ok("status")
+    cost = "only drained machines would serve the routes of shop at port 80"
+    assert cost in shop.refused("drain", "--dry-run", "core-c")
     shop.cluster.run(api.etcd.txn([], [op_put(api.keys.metadata("b" * 32, "edge"), "yes")]))
     assert "Any one machine may die, at no cost." in shop.ok("status")
+    shop.ok("drain", "--dry-run", "core-c")
+    assert cost in shop.refused("drain", "--dry-run", "core-b", "core-c")
+    shop.ok("drain", "core-b")
+    assert cost in shop.refused("drain", "--dry-run", "core-c")
 
 
 def test_dependants_are_named_and_data_count_also_without_their_service(shop: Shop) -> None:
@@ -148,5 +213,14 @@ async def test_slow_forecasts_have_one_thread_and_nobody_waits_for_their_end(mon
             with pytest.raises(forecasts.ForecastError, match="within"):
                 await forecaster.compute(lambda: (begun.append(1), end.wait(10)))
     end.set()
-    assert await asyncio.gather(forecaster.compute(lambda: 1), forecaster.compute(lambda: 2)) == [1, 2]
+    assert await asyncio.gather(forecaster.compute(lambda: [1]), forecaster.compute(lambda: [2])) == [[1], [2]]
     assert begun == [1]
+
+
+async def test_a_forecast_that_nobody_waits_for_gives_up_its_turn(monkeypatch) -> None:
+    forecaster, end = forecasts.Forecaster(), threading.Event()
+    monkeypatch.setattr(forecasts, "SECONDS", 0.05)
+    with pytest.raises(forecasts.ForecastError, match="within"):
+        await forecaster.compute(lambda: (end.wait(0.01) for _machine in range(1000)), "same")
+    monkeypatch.setattr(forecasts, "SECONDS", 3)
+    assert await forecaster.compute(lambda: [1], "same") == [1]

@@ -80,8 +80,8 @@ def check_bystanders(draw: random.Random, records) -> None:
     for key in draw.sample(sorted(records.states), min(1, len(records.states))):
         records.states[key] = replace(records.states[key], active="failed", keeps_failing=True)
     with patch.object(RecordsCopy, "set_bystanders_aside"):
-        whole = predict_deaths(records, {})
-    assert predict_deaths(records, {}) == whole
+        whole = list(predict_deaths(records, {}))
+    assert list(predict_deaths(records, {})) == whole
 
 
 async def compare(seed: str, folder) -> tuple[dict[str, Effect], dict[str, Effect]]:

@@ -151,14 +151,9 @@ def findings_of(result: Record) -> tuple[list[str], list[str]]:
 def list_costs(result: Record) -> list[str]:
     """Return the lines about deaths of machines, from the result of ``flotilla status --format=json``."""
     try:
-        forecast = json.loads(result.get("stdout") or "")["what_if"]
+        return list(json.loads(result.get("stdout") or "")["what_if_lines"])
     except (ValueError, KeyError):  # findings_of() tells of that
         return []
-    lines = [forecast["summary"]] if forecast else []
-    for loss in forecast["machines"] if forecast else ():
-        texts = filter(None, [loss["no_quorum"], *(cost["text"] for cost in loss["costs"])])
-        lines.append(f"{loss['machine']}: {'; '.join(texts) or 'nothing is lost'}")
-    return lines
 
 
 def looked_at(variables: Record) -> Record:

@@ -14,15 +14,21 @@ class Effect(StrEnum):
 
     FAILS_OVER = "fails over"
     """It starts from a standby copy whose verdict is "proved"."""
+    STALLS = "stalls"
+    """Its commits wait for some seconds, as the machine has received them."""
     LOSES = "loses data"
     """It runs on without data that it had, or from a copy that is not proved."""
     WAITS = "waits"
     NO_ROOM = "no room"
 
+    @property
+    def is_bearable(self) -> bool:
+        return self in (Effect.FAILS_OVER, Effect.STALLS)
+
 
 @dataclass(frozen=True)
 class Cost:
-    """What would become of a service, a unit of no application, a proxy's routes, or a volume that nothing uses.
+    """What would become of a service, a unit of no application, a proxy's routes, a log, or a volume that nothing uses.
 
     :ivar text: one sentence, which names nothing of other applications, and nothing that a viewer may not read
     :ivar reason: the scheduler's words, which may
@@ -52,7 +58,7 @@ class MachineLoss:
 
     @property
     def is_bearable(self) -> bool:
-        return not self.no_quorum and all(cost.effect is Effect.FAILS_OVER for cost in self.costs)
+        return not self.no_quorum and all(cost.effect.is_bearable for cost in self.costs)
 
     def list_sentences(self) -> list[str]:
         return [*filter(None, [self.no_quorum]), *(cost.describe() for cost in self.costs)]
@@ -68,3 +74,10 @@ class WhatIf:
     summary: str
     may_die: bool = False
     machines: tuple[MachineLoss, ...] = ()
+
+    def list_lines(self) -> list[str]:
+        """Return the summary, a line for each cost, and one for all machines that have none."""
+        lines = [f"  If {loss.machine} dies: {text}" for loss in self.machines for text in loss.list_sentences()]
+        if lines and (free := [loss.machine for loss in self.machines if not loss.list_sentences()]):
+            lines.append(f"  If {' or '.join(free)} dies: nothing is lost")
+        return [self.summary, *lines]

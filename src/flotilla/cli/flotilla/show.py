@@ -19,7 +19,6 @@ from ...messages.errors import CtlError
 from ...messages.overview import FAILED, NO_ALARMS, ApplicationView, Figures, Overview, Problem, ReplicaView, Usage
 from ...messages.releases import MONITORING
 from ...messages.service_names import explain_unknown, require_history, short_name
-from ...messages.what_if import MachineLoss
 from ..fleetctl.table import render, to_json
 from .context import Context
 
@@ -163,13 +162,6 @@ def _summarise(application: ApplicationView) -> list[object]:
     return [application.name, running, release.number, release.state, release.verdict, format_minute(release.created)]
 
 
-def _describe_losses(losses: Sequence[MachineLoss]) -> list[str]:
-    """Return a line for each cost, and one for all machines that have none."""
-    lines = [f"  If {loss.machine} dies: {text}" for loss in losses for text in loss.list_sentences()]
-    free = [loss.machine for loss in losses if not loss.list_sentences()]
-    return [*lines, f"  If {' or '.join(free)} dies: nothing is lost"] if lines and free else lines
-
-
 def status_command(context: Context) -> int:
     """Exit with 1 if anything needs attention. Without a quorum a machine still has its notices."""
     try:
@@ -178,8 +170,9 @@ def status_command(context: Context) -> int:
         notices = (Problem(str(one["text"])) for one in context.session.client.notices())
         overview = Overview(problems=(Problem(f"the cluster does not answer: {error}", is_wrong=True), *notices))
     attention = [one.text for one in overview.problems]
+    forecast = overview.what_if.list_lines() if overview.what_if else []
     if context.as_json:
-        sys.stdout.write(to_json({**asdict(overview), "attention": attention}))
+        sys.stdout.write(to_json({**asdict(overview), "attention": attention, "what_if_lines": forecast}))
         return int(bool(attention))
     machines = [[one.name, one.address, one.state, str(one.replicas)] for one in overview.machines]
     if machines:
@@ -193,8 +186,8 @@ def status_command(context: Context) -> int:
                 ]
             )
         )
-    if overview.what_if:
-        out("\n".join([overview.what_if.summary, *_describe_losses(overview.what_if.machines), ""]))
+    if forecast:
+        out("\n".join([*forecast, ""]))
     out("\n- ".join(["Needs attention:", *attention]) if attention else "Nothing needs attention.")
     if overview.lacks_alarms:
         err(NO_ALARMS)

@@ -51,7 +51,11 @@ class Overviews:
     async def _predict_deaths(self, records: ClusterRecords) -> WhatIf:
         client, networks = get_client(), await self._applications.store.read_networks()
         try:
-            losses = await self._forecaster.compute(lambda: what_if.predict_deaths(records, networks))
+            if not records.etcd_members:
+                raise ForecastError("the leader has not counted the members of etcd yet")
+            losses = await self._forecaster.compute(
+                lambda: what_if.predict_deaths(records, networks), (records.mods, networks)
+            )
         except ForecastError as error:
             return WhatIf(f"Whether any one machine may die is not known: {error}.")
         shown = losses if client.sees_all else [what_if.confine(loss, client.sees) for loss in losses]
@@ -60,9 +64,10 @@ class Overviews:
     async def _predict_drain(self, records: ClusterRecords, machines: list[str], moves_volumes: bool) -> MachineLoss:
         if absent := [machine for machine in machines if machine not in records.presence]:
             raise ApiError(404, f"machine {records.host_name(absent[0])} is not present, so a drain would move nothing")
+        networks = await self._applications.store.read_networks()
         try:
-            loss = await self._forecaster.compute(
-                lambda: what_if.Forecast(records).predict_drain(machines, moves_volumes)
+            (loss,) = await self._forecaster.compute(
+                lambda: [what_if.Forecast(records, networks).predict_drain(machines, moves_volumes)]
             )
         except ForecastError as error:
             raise ApiError(500, f"what the drain would leave down is not known: {error}") from None

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import cached_property
 
 from ...common.network import ApplicationNetwork, Route, has_metadata
 from ...common.unit.file import Requirements, requirements, runs_once
@@ -56,20 +57,14 @@ def _list_serving(route: Route, machines: Collection[Machine]) -> list[str]:
     return [one.id for one in owners or machines if has_metadata(one.metadata, route.metadata)]
 
 
-def _find_lone_routes(records: ClusterRecords, networks: Mapping[str, ApplicationNetwork]) -> dict[str, list[Cost]]:
-    """Return by machine the costs of the routes that no other one serves. A viewer may not read their hosts."""
-    ports: dict[tuple[str, str, str], set[str]] = {}
-    for application, network in sorted(networks.items()):
-        serving: dict[object, set[str]] = {}
-        for route in network.routes:
-            serving.setdefault(route.key, set()).update(_list_serving(route, records.presence.values()))
-        for route in (one for one in network.routes if len(serving[one.key]) == 1):
-            ports.setdefault((min(serving[route.key]), application, route.proxy), set()).add(route.ports_text)
-    costs: dict[str, list[Cost]] = {}
-    for (machine, application, proxy), own in ports.items():
-        text = f"no machine would serve the routes of {application} at port {', '.join(sorted(own))}"
-        costs.setdefault(machine, []).append(Cost(application, short_name(application, proxy), Effect.WAITS, text))
-    return costs
+def _describe_risk(statuses: Sequence[VolumeStatus]) -> str:
+    """Return what a service would lose of its data, and of which volumes if that differs."""
+    risks: dict[str, list[str]] = {}
+    for status in statuses:
+        risks.setdefault(status.at_risk, []).append(status.volume.name)
+    if len(risks) < 2:
+        return "".join(risks)
+    return "; ".join(f"in {', '.join(names)} {risk}" for risk, names in risks.items())
 
 
 def _is_unused(status: VolumeStatus) -> bool:
@@ -84,8 +79,6 @@ class Forecast:
 
     def __init__(self, records: ClusterRecords, networks: Mapping[str, ApplicationNetwork] | None = None) -> None:
         self._records = records = RecordsCopy(records)
-        self._reduced = RecordsCopy(records)
-        self._reduced.set_bystanders_aside()
         self._copies = Counter(name for machine, name in records.assigns if machine in records.presence)
         self._running = {
             name: _find_service(unit)
@@ -97,8 +90,15 @@ class Forecast:
         for name, (application, dependant) in self._running.items():
             for needed in records.units[name].mark("Needs").split():
                 self._dependants.setdefault((application, short_name(application, needed)), set()).add(dependant)
-        self._certain = _find_lone_routes(records, networks or {})
-        """By machine, the costs of its death that no plan of the scheduler changes."""
+        self._routes: dict[frozenset[str], list[tuple[str, Route]]] = {}
+        """The routes with their applications, by the machines that serve them."""
+        for application, network in sorted((networks or {}).items()):
+            serving: dict[object, set[str]] = {}
+            for route in network.routes:
+                serving.setdefault(route.key, set()).update(_list_serving(route, records.presence.values()))
+            for route in network.routes:
+                self._routes.setdefault(frozenset(serving[route.key]), []).append((application, route))
+        self._unused: dict[str, list[Cost]] = {}
         self._data: dict[str, dict[Service, list[VolumeStatus]]] = {}
         for status in Statuses(records).list_all() if records.volumes or records.found else ():
             for service in {_find_service(records.units[name]) for name in status.units}:
@@ -107,7 +107,35 @@ class Forecast:
                 volume = status.volume
                 text = f"the unused volume {volume.name} would be away, and without its disk lose {status.at_risk}"
                 cost = Cost(volume.application, volume.name, Effect.LOSES, text)
-                self._certain.setdefault(volume.machine, []).append(cost)
+                self._unused.setdefault(volume.machine, []).append(cost)
+
+    @cached_property
+    def _reduced(self) -> RecordsCopy:
+        reduced = RecordsCopy(self._records)
+        reduced.set_bystanders_aside()
+        return reduced
+
+    def _list_lone_routes(self, machines: Collection[str], away: Collection[str], who: str) -> Iterator[Cost]:
+        """Yield the costs of the routes that need these machines. A viewer may not read their hosts.
+
+        :param away: other machines, which do not count
+        """
+        ports: dict[tuple[str, str], set[str]] = {}
+        for serving, routes in self._routes.items():
+            if not serving.isdisjoint(machines) and serving <= {*machines, *away}:
+                for application, route in routes:
+                    ports.setdefault((application, route.proxy), set()).add(route.ports_text)
+        for (application, proxy), own in sorted(ports.items()):
+            text = f"{who} would serve the routes of {application} at port {', '.join(sorted(own))}"
+            yield Cost(application, short_name(application, proxy), Effect.WAITS, text)
+
+    def _list_stalls(self, machine: str, has_quorum: bool) -> Iterator[Cost]:
+        """Yield a cost for each log that a machine receives. Commits go on only once etcd says that it has ended."""
+        effect, length = (Effect.STALLS, "for some seconds") if has_quorum else (Effect.WAITS, "until etcd is back")
+        for application, log in sorted(self._records.commit_logs.items()):
+            if log.is_open and log.machine == machine and log.source in self._records.presence:
+                volumes = ", ".join(log.volumes)
+                yield Cost(application, volumes, effect, f"commits in {volumes} would stall {length}")
 
     def predict_death(self, machine: str) -> MachineLoss:
         """Return what it would cost if a present machine died now."""
@@ -119,8 +147,13 @@ class Forecast:
         else:
             simulation.kill(machine)
             down = self._list_down(simulation, [machine])
-        costs = self._list_costs(down, self._data.get(machine, {}), simulation.failed_over)
-        return MachineLoss(records.host_name(machine), (*costs, *self._certain.get(machine, ())), no_quorum)
+        costs = (
+            *self._list_costs(down, self._data.get(machine, {}), simulation.failed_over),
+            *self._list_stalls(machine, not no_quorum),
+            *self._list_lone_routes([machine], (), "no machine"),
+            *self._unused.get(machine, ()),
+        )
+        return MachineLoss(records.host_name(machine), costs, no_quorum)
 
     def predict_drain(self, machines: Sequence[str], moves_volumes: bool) -> MachineLoss:
         """Return what a drain of present machines would cost. It loses only data that services may leave."""
@@ -129,7 +162,9 @@ class Forecast:
         down = self._list_down(simulation, machines)
         data = (item for machine in machines for item in self._data.get(machine, {}).items())
         left = {service: own for service, own in data if all(status.may_be_left for status in own)}
-        return MachineLoss(", ".join(map(records.host_name, machines)), tuple(self._list_costs(down, left, ())))
+        # a drained machine goes on serving, but is drained in order to be switched off
+        routes = self._list_lone_routes(machines, records.draining, "only drained machines")
+        return MachineLoss(", ".join(map(records.host_name, machines)), (*self._list_costs(down, left, ()), *routes))
 
     def _list_down(self, simulation: Simulation, machines: Collection[str]) -> dict[str, tuple[Effect, str]]:
         """Return the units that run now and then would not, each with what it does instead, and why."""
@@ -160,7 +195,7 @@ class Forecast:
             if is_on_trial(self._records, application):
                 continue
             title = f"{service} of {application}" if application else f"unit {service}"
-            risk = "; ".join(dict.fromkeys(status.at_risk for status in statuses))
+            risk = _describe_risk(statuses)
             if names := stopped.get(key):
                 effect, reason = down[names[0]]
                 count = sum(bool(self._records.units[name].claims.container) for name in names)
@@ -180,10 +215,10 @@ class Forecast:
                 yield Cost(application, service, Effect.LOSES, f"{title} would be without this machine's {left}")
 
 
-def predict_deaths(records: ClusterRecords, networks: Mapping[str, ApplicationNetwork]) -> list[MachineLoss]:
-    """Return what the death of each present machine would cost, by name."""
+def predict_deaths(records: ClusterRecords, networks: Mapping[str, ApplicationNetwork]) -> Iterator[MachineLoss]:
+    """Yield what the death of each present machine would cost, by name."""
     forecast = Forecast(records, networks)
-    return [forecast.predict_death(machine) for machine in sorted(records.presence, key=records.host_name)]
+    return map(forecast.predict_death, sorted(records.presence, key=records.host_name))
 
 
 def confine(loss: MachineLoss, sees: Callable[[str], bool]) -> MachineLoss:
@@ -219,32 +254,30 @@ def changes_placement(records: ClusterRecords, units: Iterable[ReleaseUnit]) -> 
 
 def find_new_costs(
     records: ClusterRecords, units: Sequence[ReleaseUnit], volumes: Iterable[Volume]
-) -> list[MachineLoss]:
-    """Return what deaths of machines would cost after a release, and do not now.
+) -> Iterator[MachineLoss]:
+    """Yield what the death of each machine would cost after a release, and does not now.
 
     That a new service depends on its data is no change for the worse. In a large cluster only some machines are
     tried, first those with most units of the release.
     """
     if len(records.presence) < 2:
-        return []
+        return
     simulation, names = Simulation(records), {unit.name for unit in units}
     simulation.release(units, volumes)
     held = Counter(machine for machine, name in simulation.records.assigns if name in names)
     machines = sorted(records.presence, key=lambda machine: (-held[machine], records.host_name(machine)))
     known = {_find_service(unit) for unit in records.units.values()}
-    before, after, losses = None, Forecast(simulation.records), []
+    before, after = None, Forecast(simulation.records)
     for machine in machines[: max(1, _PLAN_WORK // (len(simulation.records.units) + 1))]:
         loss = after.predict_death(machine)
-        harms = (cost for cost in loss.costs if cost.effect is not Effect.FAILS_OVER)
+        harms = (cost for cost in loss.costs if not (cost.effect.is_bearable or loss.no_quorum))
         costs = [cost for cost in harms if cost.effect is Effect.NO_ROOM or (cost.application, cost.service) in known]
-        if loss.no_quorum or not costs:
-            continue
-        before = before or Forecast(records)
-        old = before.predict_death(machine).costs
-        borne = {(cost.application, cost.service) for cost in old if cost.effect is not Effect.FAILS_OVER}
-        if new := tuple(cost for cost in costs if (cost.application, cost.service) not in borne):
-            losses.append(replace(loss, costs=new))
-    return losses
+        if costs:
+            before = before or Forecast(records)
+            old = before.predict_death(machine).costs
+            borne = {(cost.application, cost.service) for cost in old if not cost.effect.is_bearable}
+            costs = [cost for cost in costs if (cost.application, cost.service) not in borne]
+        yield replace(loss, costs=tuple(costs))
 
 
 def list_warnings(losses: Iterable[MachineLoss]) -> list[str]:

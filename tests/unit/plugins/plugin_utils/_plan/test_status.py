@@ -88,10 +88,9 @@ def test_the_report_has_a_line_for_the_death_of_each_machine(seen):
         return Templar(loader=DataLoader(), variables=variables).template(trust_as_template(source))
 
     assert "if a machine dies" not in render()
-    first = {"machine": "core-01", "no_quorum": "no quorum", "costs": [{"text": "db waits"}]}
-    forecast = {"summary": "Not every.", "machines": [first, {"machine": "core-02", "no_quorum": "", "costs": []}]}
-    seen["status"]["stdout"] = json.dumps({"problems": [], "what_if": forecast})
-    lines = ["if a machine dies", "  Not every.", "  core-01: no quorum; db waits", "  core-02: nothing is lost"]
+    forecast = ["Not every.", "  If core-01 dies: db waits"]
+    seen["status"]["stdout"] = json.dumps({"problems": [], "what_if_lines": forecast})
+    lines = ["if a machine dies", "  Not every.", "    If core-01 dies: db waits"]
     assert "\n".join(["", "", *lines, "", "units"]) in render()
 
 
