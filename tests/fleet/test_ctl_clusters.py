@@ -98,10 +98,10 @@ def test_completion_offers_clusters(ctl: Ctl, folder: Path) -> None:
 
 @pytest.fixture
 def ssh(ctl: Ctl, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Reaches but core-02, and notes how it is called."""
+    """Reaches but core-02, and notes how it is called. It tells no settings, so its tunnels are not shared."""
     (tmp_path / "bin").mkdir()
     (tmp_path / "bin" / "ssh").write_text(
-        f'#!/bin/sh\necho "$@" >> {tmp_path}/calls\n'
+        f'#!/bin/sh\n[ "$1" != -G ] || exit\necho "$@" >> {tmp_path}/calls\n'
         'while [ $# -gt 1 ]; do [ "$1" = -L ] && link="${2%%:*}"; shift; done\n'
         f'[ "$1" != core-01 ] || exit 255\n[ -z "$link" ] || {{ ln -s {ctl.server.path} "$link"; exec sleep 60; }}\n'
     )

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""OpenSSH's server on loopback, for sftp alone."""
+"""OpenSSH's server on loopback, for sftp and tunnels."""
 
 import socket
 import subprocess

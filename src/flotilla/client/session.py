@@ -19,6 +19,7 @@ from .flags import Options
 
 if TYPE_CHECKING:
     from .applications import Request
+    from .shared_tunnel import SharedTunnel
     from .ssh import Tunnel
 
 MACHINE_ID_FILE = "/etc/machine-id"
@@ -67,7 +68,7 @@ class Session:
         self._client: Client | None = None
         self._machines: dict[str, Machine] | None = None
         self._names: dict[str, str] = {}
-        self._tunnel: Tunnel | None = None
+        self._tunnel: SharedTunnel | Tunnel | None = None
         self._gates = [host.strip() for host in options.text("tunnel").split(",")]
 
     @property
@@ -85,7 +86,8 @@ class Session:
         files = (text("ca-file"), text("cert-file"), text("key-file"))
         endpoint = Endpoint(text("endpoint"), *files)
         if any(self._gates):
-            from .ssh import Ssh, first_tunnel
+            from .shared_tunnel import first_tunnel
+            from .ssh import Ssh
 
             self._tunnel = first_tunnel(Ssh.from_options(self.options), self._gates, endpoint)
             self.options.put("tunnel", self._tunnel.host)  # by which other machines are reached, too

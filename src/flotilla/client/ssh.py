@@ -5,13 +5,10 @@
 
 from __future__ import annotations
 
-import contextlib
 import math
 import os
 import shlex
-import shutil
 import subprocess
-import tempfile
 import time
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -99,7 +96,7 @@ class Ssh(NamedTuple):
         if self.tunnel:
             # With -J ssh would leave the options out on the way.
             way = shlex.join(["ssh", *self.options()]).replace("%", "%%")
-            words += ["-o", f"ProxyCommand={way} -W '[%h]:%p' {shlex.join(_destination(self.tunnel))}"]
+            words += ["-o", f"ProxyCommand={way} -W '[%h]:%p' {shlex.join(split_destination(self.tunnel))}"]
         if self.forward_agent:
             words.append("-A")
         if self.terminal:
@@ -107,66 +104,70 @@ class Ssh(NamedTuple):
         return [*words, "--", address, *remote]
 
 
-def _destination(text: str) -> list[str]:
-    """The words for HOST[:PORT]; an IPv6 address is in brackets before a port."""
+def split_destination(text: str) -> list[str]:
+    """Return ssh's words for HOST[:PORT]; an IPv6 address is in brackets before a port."""
     name, _colon, port = text.rpartition(":")
     if not name or not port.isdigit() or (":" in name and not name.endswith("]")):
         name, port = text, ""
     return [*(["-p", port] if port else []), "--", name.strip("[]")]
 
 
-def first_tunnel(ssh: Ssh, hosts: list[str], endpoint: Endpoint) -> Tunnel:
-    """Through the first of the hosts that can be reached."""
-    for host in hosts[:-1]:
-        with contextlib.suppress(CtlError):
-            return Tunnel(ssh, host, endpoint)
-    return Tunnel(ssh, hosts[-1], endpoint)
+def list_tunnel_words(ssh: Ssh, host: str, endpoint: Endpoint, path: str) -> list[str]:
+    """Return the arguments with which ssh leads a socket at ``path`` to the endpoint as seen from a host."""
+    far = endpoint.path
+    if endpoint.scheme != "unix":
+        far = f"{endpoint.host}:{endpoint.port or (443 if endpoint.scheme == 'https' else 80)}"
+    words = [*ssh.options(), "-o", "ExitOnForwardFailure=yes", *([] if os.isatty(0) else ["-o", "BatchMode=yes"])]
+    words += [f"-oServerAliveInterval={ALIVE}"]  # a host that loses its power says nothing
+    return [*words, "-N", "-L", f"{path}:{far}", *split_destination(host)]
+
+
+def explain_failure(host: str, status: int | None) -> UnreachableError:
+    """Return the error for an ssh that has ended with this status, or that was still logging in."""
+    how = "took too long" if status is None else f"ended with status {status}"
+    return UnreachableError(f"cannot open a tunnel to {host}: ssh {how}")
+
+
+def is_listening(path: str) -> bool:
+    """Return whether a socket takes connections. Its file is there a moment earlier, and stays when it has ended."""
+    try:
+        unix_socket(path, 1).close()
+    except OSError:
+        return False
+    return True
 
 
 class Tunnel:
     """A local socket that ssh leads to the endpoint as seen from another host, while this lives."""
 
     def __init__(self, ssh: Ssh, host: str, endpoint: Endpoint) -> None:
-        self._folder = tempfile.mkdtemp(prefix="fleetctl-")
-        self.path = os.path.join(self._folder, "socket")
+        from tempfile import TemporaryDirectory  # most commands share a tunnel, and need not load it
+
+        self._folder = TemporaryDirectory(prefix="fleetctl-", ignore_cleanup_errors=True)
+        self.path = os.path.join(self._folder.name, "socket")
         self.host = host
-        far = endpoint.path
-        if endpoint.scheme != "unix":
-            far = f"{endpoint.host}:{endpoint.port or (443 if endpoint.scheme == 'https' else 80)}"
-        asks = os.isatty(0)
-        words = ["ssh", *ssh.options(), "-o", "ExitOnForwardFailure=yes", *([] if asks else ["-o", "BatchMode=yes"])]
-        words += [f"-oServerAliveInterval={ALIVE}"]  # a host that loses its power says nothing
-        words += ["-N", "-L", f"{self.path}:{far}", *_destination(host)]
-        self._process = _popen(words)
+        self._process = _popen(["ssh", *list_tunnel_words(ssh, host, endpoint, self.path)])
         # At a terminal ssh asks about a host that it does not know, and the user may take as long as it takes.
-        self._await(host, math.inf if asks else ssh.timeout + 5)
+        self._await(math.inf if os.isatty(0) else ssh.timeout + 5)
 
-    def _await(self, host: str, seconds: float) -> None:
+    def _await(self, seconds: float) -> None:
         end = time.monotonic() + seconds
-        while not self._listens():
-            status = self._process.poll()
-            if status is not None or time.monotonic() > end:
+        while not is_listening(self.path):
+            if self.ended or time.monotonic() > end:
+                status = self._process.poll()
                 self.close()
-                how = "took too long" if status is None else f"ended with status {status}"
-                raise UnreachableError(f"cannot open a tunnel to {host}: ssh {how}")
+                raise explain_failure(self.host, status)
             time.sleep(0.005)
-
-    def _listens(self) -> bool:
-        """The file is there a moment earlier."""
-        try:
-            unix_socket(self.path, 1).close()
-        except OSError:
-            return False
-        return True
 
     @property
     def ended(self) -> bool:
-        return self._process.poll() is not None
+        # with the user's own ControlPersist, ssh leaves the socket to its master process
+        return self._process.poll() is not None and not is_listening(self.path)
 
     def close(self) -> None:
         self._process.terminate()
         self._process.wait()
-        shutil.rmtree(self._folder, ignore_errors=True)
+        self._folder.cleanup()
 
 
 def no_program(words: list[str]) -> CtlError:

@@ -1,0 +1,28 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The folder in which one command leaves something for the next. It need not last, and needs no home."""
+
+from __future__ import annotations
+
+import os
+import re
+import stat
+from contextlib import suppress
+
+#: The path of a socket has at most 103 bytes on macOS, and ssh gives a meaning to most signs.
+_USABLE = re.compile(r"/[\w./-]{1,50}", re.ASCII)
+
+
+def find_private_folder(purpose: str) -> str | None:
+    """Return a folder that only this user can enter, which is made if it is missing; None if there can be none."""
+    for place in filter(_USABLE.fullmatch, (os.getenv("XDG_RUNTIME_DIR", ""), os.getenv("TMPDIR", ""), "/tmp")):
+        folder = os.path.join(place, f"flotilla-{os.geteuid()}")
+        with suppress(OSError):  # the next place may do
+            with suppress(FileExistsError):
+                os.mkdir(folder, 0o700)
+            found = os.lstat(folder)
+            if found.st_mode & ~stat.S_ISGID == stat.S_IFDIR | 0o700 and found.st_uid == os.geteuid():
+                os.makedirs(own := os.path.join(folder, purpose), 0o700, exist_ok=True)
+                return own
+    return None
