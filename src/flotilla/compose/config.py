@@ -141,7 +141,7 @@ def read_config(selection: Selection, secrets: Collection[str] = ()) -> Config:
     variables = [name for name in secrets if re.fullmatch(r"\w+", name)]
     source, compose = selection.open({name: make_placeholder(name) for name in variables})
     try:
-        model, said = compose.model(repr(source.contents()))
+        model, said = compose.model(repr(source.contents()), source.brought_paths)
     except ComposeError as error:
         is_key = "additional propert" in str(error).lower()
         raise ComposeError(str(error), *(_find_unknown_keys(source, str(error)) if is_key else ())) from None

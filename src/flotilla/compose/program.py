@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import os
 import re
@@ -15,6 +16,7 @@ import typing as t
 
 from ..messages.secrets import find_placeholders, show_placeholders
 from .branches import Use, list_uses
+from .cache import run_once
 from .env_files import check_env_file
 from .install import ComposeError, find_compose, find_newer_compose
 from .limits import read_file
@@ -105,14 +107,32 @@ class Compose:
         named = env_files or (self._environment.get("COMPOSE_ENV_FILES") or ".env").split(",")
         paths = [os.path.join(self.folder, name) for name in named]
         self.warnings = {path: check_env_file(path) for path in paths}
+        self._brought: t.Collection[str] | None = None
+
+    def _list_inputs(self, words: t.Sequence[str]) -> list[str] | None:
+        """Return the paths of all files that a run with these options may read; None if they are not known."""
+        options = [word.partition("=")[::2] for word in words]
+        files = [path for option, path in options if option == "--file" and path != "-"]
+        if (brought := self._brought if files else ()) is None:
+            return None
+        env_files = [path for option, path in options if option == "--env-file"]
+        return [os.path.join(self.folder, ".env"), *self.warnings, *env_files, *files, *brought]
 
     def _run(self, words: t.Sequence[str], text: str, unused: t.Iterable[str]) -> subprocess.CompletedProcess[str]:
+        command = [*self._program, *words, "config", "--format=json", "--no-path-resolution"]
+        environment = self._environment | dict.fromkeys(unused, _UNUSED)
+        start, inputs = functools.partial(self._start, command, text, environment), self._list_inputs(words)
+        return start() if inputs is None else run_once(start, command, text, environment, inputs)
+
+    def _start(
+        self, command: t.Sequence[str], text: str, environment: t.Mapping[str, str]
+    ) -> subprocess.CompletedProcess[str]:
         try:
             return subprocess.run(
-                [*self._program, *words, "config", "--format=json", "--no-path-resolution"],
+                command,
                 input=text,
                 cwd=self.folder,
-                env=self._environment | dict.fromkeys(unused, _UNUSED),
+                env=environment,
                 capture_output=True,
                 encoding="utf-8",
                 errors="replace",
@@ -148,11 +168,13 @@ class Compose:
         said = _INVALID_BYTE.sub(lambda match: match[1] or "\udcff", process.stdout)
         return _single(json.loads(said)), warnings
 
-    def model(self, written: str) -> tuple[dict[str, t.Any], list[str]]:
+    def model(self, written: str, brought: t.Collection[str] | None) -> tuple[dict[str, t.Any], list[str]]:
         """Return the model of ``config``, with relative paths as written, and warnings. Raises ComposeError.
 
         :param written: all keys and values of the files, before variables are filled in
+        :param brought: paths of the files that they bring in; None if there may be others
         """
+        self._brought = brought
         uses = self._list_empty_uses(written, self._env_files)
         required = _find_needlessly_required(uses)
         self._environment |= dict.fromkeys(required, _UNUSED)

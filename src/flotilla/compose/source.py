@@ -65,6 +65,7 @@ class Source:
     :param files: the documents of each, by its path; later ones count more
     :param fill: gives a text with the values of its variables, which may also come from the given files
     :param shown: gives the name under which messages tell of a file
+    :ivar brought_paths: of all further files that docker compose may read for them; None if that is not certain
     :ivar env_files: those from which included files may have variables
     :ivar warnings: about these and those of services, by their paths
     """
@@ -76,17 +77,31 @@ class Source:
         shown: t.Callable[[str], str] = str,
     ) -> None:
         # many services may extend one file, and each text with a variable costs a run of docker compose
-        self._fill, self._read, self._shown = functools.cache(fill), functools.cache(read_documents), shown
+        self._filled, self._read, self._shown = functools.cache(fill), functools.cache(read_documents), shown
         self._first = next(iter(files), "")
         self._files: list[tuple[str, t.Any]] = []
         self._extent, self._brought = Extent(), 0
+        self.brought_paths: set[str] | None = set()
         self.env_files: list[str] = []
         self.warnings: dict[str, list[str]] = {}
         for path, documents in files.items():
             for content in documents:
                 self._add(path, content, _Scope(os.path.dirname(self._first)), ())
 
+    def _fill(self, text: str, env_files: t.Sequence[str]) -> str:
+        if "$" in text:
+            self.brought_paths = None
+        return self._filled(text, env_files)
+
+    def _note_brought(self, path: str) -> None:
+        if self.brought_paths is not None:
+            self.brought_paths |= {path, os.path.normpath(path)}  # ".." behind a symbolic link may mean either
+
     def _locate(self, scope: _Scope, written: t.Any) -> str:
+        if str(written).startswith("~"):
+            self.brought_paths = None
+        for folder in (scope.folder, os.path.dirname(self._first)):  # versions of docker compose differ in that
+            self._note_brought(os.path.join(folder, str(written)))
         if "\0" in (path := self._fill(str(written), scope.env_files)):
             raise ComposeError(f"the path {path!r} holds a NUL: correct it")
         return os.path.normpath(os.path.join(scope.folder, os.path.expanduser(path)))
@@ -100,10 +115,13 @@ class Source:
             raise ComposeError(f"{path}: include and extends are used more than {BROUGHT_MAX:,} times: repeat less")
 
     def _check_env_file(self, path: str) -> None:
+        self._note_brought(path)
         if path not in self.warnings:
             self.warnings[path] = check_env_file(path)
 
     def _check_service_env_files(self, service: t.Any, scope: _Scope) -> None:
+        if inner(service, ["label_file"]):
+            self.brought_paths = None
         paths = []
         for entry in _listed(inner(service, ["env_file"])):
             with contextlib.suppress(ComposeError):  # docker compose says best which variable a path lacks
@@ -117,6 +135,8 @@ class Source:
         entries = inner(content, ["include"])  # a text is null, or refused by docker compose
         for entry in entries if isinstance(entries, list) and path not in above else ():
             given = entry if isinstance(entry, dict) else {"path": entry}
+            if above or given.get("project_directory"):  # where paths begin then is up to docker compose's version
+                self.brought_paths = None
             paths, homes, env_files = (
                 [self._locate(scope, one) for one in _listed(given.get(key))]
                 for key in ("path", "project_directory", "env_file")

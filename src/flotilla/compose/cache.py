@@ -1,0 +1,112 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Keeps what docker compose has printed, for the next run with the same program, files, words and environment.
+
+An answer may have passwords. It is encrypted with a digest of those inputs, so it is unreadable without them.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import stat
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from subprocess import CompletedProcess
+
+from ..client.private_folder import find_private_folder
+from ..common.atomic_file import write_atomic
+from .install import ComposeError
+from .limits import read_file
+
+#: How many answers are kept.
+KEPT = 100
+_SALT_BYTES = 16
+
+
+def _describe_version(path: str) -> tuple[int, ...]:
+    """Return what changes each time that a file is saved or replaced."""
+    try:
+        found = os.stat(path)
+    except (OSError, ValueError):  # it is missing
+        return ()
+    return found.st_dev, found.st_ino, found.st_size, found.st_ctime_ns
+
+
+def _read_input(path: str) -> bytes | str:
+    """Return a file's content, or what is there instead. Raises ValueError, OSError or ComposeError."""
+    try:
+        mode = os.stat(path).st_mode
+    except FileNotFoundError:
+        return "nothing"
+    if stat.S_ISDIR(mode):  # a virtual environment may be called .env
+        return "folder"
+    if not stat.S_ISREG(mode):
+        raise ValueError(f"{path} can be read only once")
+    return read_file(path)
+
+
+def _derive_key(program: str, call: object, paths: Iterable[str]) -> bytes | None:
+    """Return a digest of all inputs; None if one of them cannot be known."""
+    try:
+        with open(program, "rb") as file:
+            # a script, or the shim of a version manager, may run anything
+            if file.read(2) == b"#!" or not os.path.basename(os.path.realpath(program)).startswith("docker-compose"):
+                return None
+        inputs = _describe_version(program), call, [(path, _read_input(path)) for path in sorted(paths)]
+    except (OSError, ValueError, ComposeError):  # docker compose says what is wrong
+        return None
+    return hashlib.sha256(ascii(inputs).encode()).digest()
+
+
+def _apply_keystream(key: bytes, salt: bytes, content: bytes) -> bytes:
+    """Return content encrypted, or decrypted. A library of ciphers would take much of the saved time to load."""
+    stream = hashlib.shake_256(key + salt).digest(len(content))
+    return (int.from_bytes(content) ^ int.from_bytes(stream)).to_bytes(len(content))
+
+
+def _load(path: Path, key: bytes) -> list[str] | None:
+    with suppress(OSError):  # nothing is kept
+        stored = path.read_bytes()
+        content = _apply_keystream(key, stored[:_SALT_BYTES], stored[_SALT_BYTES:])
+        if content[:32] == hashlib.sha256(content[32:]).digest():
+            return list(json.loads(content[32:]))
+    return None
+
+
+def _store(path: Path, key: bytes, outputs: Sequence[str]) -> None:
+    salt, content = os.urandom(_SALT_BYTES), json.dumps(outputs).encode()
+    with suppress(OSError):  # the next command runs docker compose again
+        for old in sorted(path.parent.iterdir(), key=os.path.getmtime, reverse=True)[KEPT - 1 :]:
+            old.unlink()
+        write_atomic(path, salt + _apply_keystream(key, salt, hashlib.sha256(content).digest() + content), 0o600)
+
+
+def run_once(
+    run: Callable[[], CompletedProcess[str]],
+    words: Sequence[str],
+    text: str,
+    environment: Mapping[str, str],
+    paths: Sequence[str],
+) -> CompletedProcess[str]:
+    """Return the result of a run of docker compose, or that of an earlier one which has succeeded.
+
+    :param words: its command line
+    :param text: its standard input
+    :param paths: of all files that it may read or look for
+    """
+    call, versions = (words, text, sorted(environment.items())), [*map(_describe_version, paths)]
+    if not (key := _derive_key(words[0], call, paths)) or not (folder := find_private_folder("compose")):
+        return run()
+    path = Path(folder, hashlib.sha256(b"name" + key).hexdigest())
+    if outputs := _load(path, key):
+        return CompletedProcess(words, 0, *outputs)
+    done = run()
+    # a file that was saved meanwhile may have been read in either version
+    is_same = versions == [*map(_describe_version, paths)] and key == _derive_key(words[0], call, paths)
+    if is_same and not done.returncode:
+        _store(path, key, [done.stdout, done.stderr])
+    return done
