@@ -86,8 +86,21 @@ async def test_silence_is_not_health(socket: Path, monkeypatch: pytest.MonkeyPat
         assert await remote_exec._answer_in_fleetd(HEALTH) == silent
 
 
+async def test_images_are_inspected_by_the_supervisor_unless_it_fails_or_others_travel_along(socket, monkeypatch):
+    monkeypatch.setattr(supervisor_client, "QUICK_SECONDS", 0.5)
+    request = MachineRequest.of(calls.InspectImages(("a",)))
+    report = MachineReport().with_result(calls.InspectImages, {"a": Image("1f")})
+    assert await remote_exec._answer_in_fleetd(request) is None
+    async with await start_supervisor(socket, json.dumps(codec.encode(report)).encode() + b"\n"):
+        assert await remote_exec._answer_in_fleetd(request) == report
+        assert await remote_exec._answer_in_fleetd(MachineRequest.of(calls.PullImages(("a",)), *request.calls)) is None
+    for line in (b"", b'{"error": "the supervisor does not answer the calls inspect-images"}\n'):
+        async with await start_supervisor(socket, line):
+            assert await remote_exec._answer_in_fleetd(request) is None
+
+
 async def test_fleetd_leaves_the_other_calls_to_the_process(socket: Path) -> None:
-    others = (kind for kind in calls.CALLS.values() if not kind.by_fleetd)
+    others = (kind for kind in calls.CALLS.values() if not kind.by_fleetd and kind is not calls.InspectImages)
     async with await start_supervisor(socket, b'{"volumes": ["data"]}\n'):
         assert await remote_exec._answer_in_fleetd(MachineRequest.of(calls.ListResources())) is None
         for kind in others:

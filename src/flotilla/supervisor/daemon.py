@@ -468,8 +468,8 @@ class Supervisor:
         if action == "figures":
             return codec.encode(self._meter.describe(ReadFigures()))
         if action == "call":
-            held = list(self._containers.leases.values())
-            return codec.encode(await diagnosis.answer(decode_request(request["request"]), self.view(), held))
+            wanted, held = decode_request(request["request"]), list(self._containers.leases.values())
+            return codec.encode(await diagnosis.answer(wanted, self.view(), held, self._engine))
         return await self._answer_about_replicas(action, request)
 
     async def _answer_about_replicas(self, action: str, request: dict[str, Any]) -> dict[str, Any]:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Answers the calls by which ``flotilla up`` and ``flotilla network`` find out what answers, and what is in the way."""
+"""Answers the calls by which ``flotilla up`` and ``flotilla network`` learn what is there, and what is in the way."""
 
 from __future__ import annotations
 
@@ -11,8 +11,9 @@ from dataclasses import replace
 
 from ..common.network import READY
 from ..messages.connections import FAILED, Attempt, Result
-from ..messages.machine_calls import Connect, IdentifyFirewall, ListPorts
+from ..messages.machine_calls import Connect, IdentifyFirewall, InspectImages, ListPorts
 from ..messages.machine_requests import MachineReport, MachineRequest
+from .engine import Engine
 from .network import attempts, firewall
 from .network.leases import Lease
 from .network.view import View
@@ -43,7 +44,7 @@ async def _list_ports(services: Collection[str], leases: Collection[Lease]) -> d
     return {name: tuple(sorted(await list_ports(lease.pid))) for name, lease in found.items()}
 
 
-async def answer(request: MachineRequest, view: View, leases: Collection[Lease]) -> MachineReport:
+async def answer(request: MachineRequest, view: View, leases: Collection[Lease], engine: Engine) -> MachineReport:
     """Return this machine's report. Raises OSError, and ValueError for a call that is not for the supervisor."""
     match request.calls:
         case [Connect(wanted)]:
@@ -51,6 +52,8 @@ async def answer(request: MachineRequest, view: View, leases: Collection[Lease])
             return MachineReport().with_result(Connect, tuple(await asyncio.gather(*own)))
         case [ListPorts(services)]:
             return MachineReport().with_result(ListPorts, await _list_ports(services, leases))
+        case [InspectImages(names)]:
+            return MachineReport().with_result(InspectImages, await engine.inspect_images(names))
         case [IdentifyFirewall()]:
             return MachineReport().with_result(IdentifyFirewall, await firewall.identify())
     raise ValueError(f"the supervisor does not answer the calls {', '.join(call.name for call in request.calls)}")

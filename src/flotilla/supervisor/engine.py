@@ -20,6 +20,7 @@ import aiohttp
 
 from ..common.network import BRIDGE, ENGINE_NETWORK, GATEWAY_MODE, MESH, Peer
 from ..messages.machine_calls import EngineVersion
+from ..messages.machine_requests import Image
 from ..messages.stream_calls import Command, Size
 from ..messages.volumes import OWNER_LABEL
 from ..runtime.docker_api import SOCKET, is_podman
@@ -37,6 +38,7 @@ SLOW_SECONDS = 900.0
 # Pauses before a read is repeated. podman 4.3.1 answers with status 500 if a container is removed while it is being
 # inspected; its issues 10120 and 17341 report the same of lists of containers and of networks.
 READ_RETRY_SECONDS = (0.1, 0.5)
+_IMAGE_NAME = re.compile(r"\w[\w.:@-]*(/\w[\w.:@-]*)*", re.ASCII)
 _FOLDER_MODE = 1 << 31  # of Go's os.FileMode
 # "died" and "remove" are podman's words
 _EVENTS = ["create", "start", "die", "died", "destroy", "remove", "pause", "unpause", "rename", "health_status"]
@@ -239,6 +241,15 @@ class Engine:
             return ""
         wanted = (platform or "").replace("x86_64", "amd64").replace("aarch64", "arm64").split("/")[1:2]
         return _pick(known, "Id") if not wanted or wanted == [_pick(known, "Architecture")] else ""
+
+    async def inspect_images(self, names: Sequence[str]) -> dict[str, Image]:
+        """Return those of these images that the machine has, by name, as ``docker image inspect`` describes them."""
+        if is_podman():
+            raise OSError("podman's API leaves out of an image what its command tells")
+        if odd := [name for name in names if not _IMAGE_NAME.fullmatch(name)]:
+            raise OSError(f"{odd[0]!r} cannot be part of a path")
+        answers = {name: await self._ask("GET", f"/images/{quote(name)}/json") for name in names}
+        return {name: Image.from_inspection(one) for name, one in answers.items() if one is not None}
 
     async def identify(self) -> EngineVersion:
         """Return which engine it is."""

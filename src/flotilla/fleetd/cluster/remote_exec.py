@@ -34,6 +34,7 @@ from ...messages.data_calls import ReadPromise, ReadSecrets, SaveRelease
 from ...messages.machine_calls import (
     Connect,
     IdentifyFirewall,
+    InspectImages,
     ListPorts,
     ListUnhealthyUnits,
     ReportNetwork,
@@ -175,12 +176,14 @@ def read_request(record: Mapping[str, Any]) -> tuple[Request, int]:
 
 
 async def _answer_in_fleetd(request: MachineRequest) -> MachineReport | None:
-    """Return the report on a call that is ``by_fleetd``; None for a request to ``node machine-request``."""
+    """Return the report on a call that needs no new process; None for a request to ``node machine-request``."""
     match request.calls:
         case [ReportNetwork()]:
             return MachineReport().with_result(ReportNetwork, await supervisor_client.report())
         case [Connect() | ListPorts() | IdentifyFirewall()]:
             return await supervisor_client.pass_on(request)
+        case [InspectImages()]:  # each deployment asks it of each machine
+            return await supervisor_client.try_passing_on(request)
         case [ListUnhealthyUnits()]:
             if health := await supervisor_client.read_health():
                 return MachineReport().with_result(ListUnhealthyUnits, health.unhealthy)

@@ -78,6 +78,15 @@ async def pass_on(request: MachineRequest, path: str = CONTROL_SOCKET) -> Machin
         return MachineReport(errors=(str(error),))
 
 
+async def try_passing_on(request: MachineRequest) -> MachineReport | None:
+    """Return the supervisor's report on a request; None unless it gives one soon, and without an error."""
+    with suppress(TimeoutError):  # the caller has another way, which also says what is wrong
+        async with asyncio.timeout(QUICK_SECONDS):
+            report = await pass_on(request, CONTROL_SOCKET)
+            return None if report.errors else report
+    return None
+
+
 async def read_health() -> Health | None:
     """Return the machine's health as it is now; None if the supervisor stays silent for ``SECONDS``.
 
