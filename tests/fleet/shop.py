@@ -29,6 +29,7 @@ from flotilla.common import protocol
 from flotilla.common.protocol import Version
 from flotilla.common.unit.file import serialize
 from flotilla.common.unit.records import FILES
+from flotilla.etcd import op_put
 from flotilla.fleetd.data.status import list_data_notices
 from flotilla.fleetd.leader import notices
 from flotilla.spec.replica import ReplicaSpec
@@ -114,6 +115,12 @@ class Shop:
 
     def starts(self, unit: str) -> int:
         return sum(machine.systemd.starts[unit] for machine in self.cluster.machines)
+
+    def count_members(self, count: int) -> None:
+        """Record the members of etcd as the leader's notifier does, which this cluster lacks. A forecast needs that."""
+        record = notices.Record(etcd={f"https://member-{number}:2379": True for number in range(count)})
+        api = self.cluster.api
+        self.cluster.run(api.etcd.txn([], [op_put(api.keys.notices, notices.encode(record))]))
 
     def await_operation(self) -> None:
         """Wait until no backup, restore or repetition of migrations is under way."""

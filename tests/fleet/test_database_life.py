@@ -7,6 +7,8 @@ import io
 import re
 import shlex
 import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 import pytest
@@ -15,11 +17,12 @@ from support import database_page as page
 from support.wait import wait
 
 from flotilla.etcd import Unreachable
+from flotilla.fleetd.data.work import Worker
 from flotilla.fleetd.releases.database_steps import DatabaseSteps
 from flotilla.messages import data_calls
 from flotilla.messages import database_calls as calls
 from flotilla.messages.machine_requests import Image
-from flotilla.messages.volumes import Marker, Volume
+from flotilla.messages.volumes import Marker, Volume, format_aside_label
 
 DB, WEB, MIGRATE = "shop-db@1.service", "shop-web@1.service", "shop-migrate.service"
 ACCEPT = "--accept-loss=version:db:17"
@@ -66,6 +69,8 @@ class Postgres:
                 for name, major in majors.items()
             }
             data = {name: self.data.get(name, {}) for name in call.volumes if name in self.cluster.volumes[letter]}
+            staged = call.staged.volumes if call.staged else ()
+            data |= {one.volume.name: self.data.get(one.source.name, {}) for one in staged}
             return report.with_result(calls.ReadMajors, calls.Majors(images, data))
         if call.__module__ != calls.__name__ or isinstance(call, calls.SaveDatabases):
             return report
@@ -152,12 +157,45 @@ def test_a_rollback_gives_the_database_its_password_before_the_clients(postgres,
     assert postgres.list_active() == before
 
 
-def test_only_a_secret_changes_the_password_and_only_of_a_database_that_runs(postgres, shop):
+def test_a_password_that_is_no_secret_is_refused_until_it_is_accepted(postgres, shop):
+    postgres.write(PLAIN)
+    (shop.folder / ".env").write_text("DB_PASSWORD=first\n")
+    shop.ok("up")
+    (shop.folder / ".env").write_text("DB_PASSWORD=of a developer\n")
+    assert "accept the loss password:db" in " ".join(shop.refused("up").split())
+    assert (shop.cluster.states(), postgres.names, shop.starts(DB)) == (["deployed"], [], 1)
+    shop.ok("up", "--accept-loss=password:db")
+    assert (postgres.names, "up to date" in shop.ok("up")) == (["set-password"], True)
+    shop.ok("rollback", "--yes")
+    assert postgres.names == ["set-password"] * 2
+
+
+@pytest.mark.parametrize(("compose", "failure"), [(MIGRATING, ""), (AS_FILE, "no login")], ids=["variable", "file"])
+def test_restored_data_get_the_present_password_before_the_clients_start(postgres, shop, compose, failure):
+    postgres.deploy(compose)
+    time.sleep(1.1)  # secrets have times in whole seconds
+    aside = f"shop_data.{format_aside_label(time.time())}"
+    record = Volume(aside, "", "shop", used=True, id="1", copy_of="shop_data", label=aside.partition(".")[2])
+    postgres.asides[aside] = Marker(1, record=record)
+    shop.cluster.volumes["a"].add(aside)
+    shop.ok("volume", "ls")
+    time.sleep(1.1)
+    shop.ok("secret", "set", "DB_PASSWORD=the second one")
+    postgres.failures["set-password"] = failure
+    status, said = shop("restore", "--yes", "--from", aside)
+    assert (status, "db-1 does not take its present password" in said) == (bool(failure), bool(failure)), said
+    assert (postgres.names, [*postgres.texts[-1].keys() & {DB, WEB}]) == (["set-password"] * 2, [DB])
+    assert "DB_PASSWORD" not in said
+    wait("the client", SECONDS, lambda: WEB in postgres.list_active(), pause=0.1)
+    shop.ok("stop")
+    assert "secret set --previous DB_PASSWORD" in shop.ok("restore", "--dry-run", "--from", aside)
+
+
+def test_an_unchanged_password_is_not_set_and_a_stopped_database_takes_none(postgres, shop):
     postgres.write(PLAIN.replace("POSTGRES_USER: shop", "OTHER: '${OTHER}'"))
     shop.ok("secret", "set", "OTHER=1")
-    for value in ("first", "of a developer"):
-        (shop.folder / ".env").write_text(f"DB_PASSWORD={value}\n")
-        shop.ok("up")
+    (shop.folder / ".env").write_text("DB_PASSWORD=the first one\n")
+    shop.ok("up")
     shop.ok("secret", "set", "OTHER=2")
     shop.ok("secret", "set", "--from-env", "DB_PASSWORD")
     shop.ok("up")
@@ -235,6 +273,10 @@ def test_the_steps_of_the_page(postgres, shop, monkeypatch):
     assert "which cannot go back" in " ".join(shop.refused("rollback", "--yes").split())
     postgres.write(page.COMPOSE)
     shop.ok("up", "-p", "before", "--clone", "shop", "--dry-run")  # as of a copy with the old version
+    starts, aside = shop.starts(DB), min(one for one in postgres.asides if "shop" in one)
+    said = " ".join(shop.refused("restore", "--yes", "--from", aside).split())
+    assert "data of PostgreSQL 17, which version 18 of db cannot open" in said
+    assert (shop.starts(DB), postgres.data["shop_data"]) == (starts, {"18/docker": 18})
     follow(page.GO_BACK)
     assert (shop.cluster.running(), postgres.data["shop_data"]) == ({DB: "postgres:17", WEB: "shop:1.4"}, {".": 17})
 
@@ -260,6 +302,49 @@ def test_a_version_that_was_up_stays_when_a_client_fails(postgres, shop):
     assert (shop.cluster.running(), postgres.names[-1]) == ({DB: "postgres:18", WEB: "shop:1.4"}, "install-upgrade")
     postgres.write(page.edit(PLAIN))
     shop.ok("up")
+
+
+def test_clients_wait_for_a_standby_copy_of_the_new_version(postgres, shop, monkeypatch):
+    postgres.deploy(compose := page.COMPOSE.replace("1m", "1h"))
+    postgres.write(page.edit(compose))
+    send, seen = Worker.send_snapshot, []
+
+    async def note_and_send(*given):
+        seen.append({name for one in shop.cluster.machines for name in one.systemd.active} & {DB, WEB})
+        await send(*given)
+
+    monkeypatch.setattr(Worker, "send_snapshot", note_and_send)
+    shop.ok("up", ACCEPT)
+    assert seen[0] == {DB}
+
+
+@pytest.mark.parametrize(
+    ("is_up", "data", "image", "state"),
+    [(True, {".": 17}, "postgres:17", "rolled-back"), (False, {"18/docker": 18}, "postgres:18", "failed")],
+    ids=["to the old version", "to converted data"],
+)
+def test_a_failover_in_an_upgrade_ends_with_the_version_of_the_copy(postgres, shop, is_up, data, image, state):
+    postgres.deploy(compose := page.COMPOSE.replace("1m", "1h"))
+    postgres.write(page.edit(compose))
+    cluster = shop.cluster
+    held = {(letter, "receive-snapshot", False) for letter in "bc"} if is_up else {("a", "list-data", False)}
+    cluster.held |= held
+
+    def kill():
+        wait("the conversion", SECONDS, lambda: "install-upgrade" in postgres.names, pause=0.1)
+        wait("its start", SECONDS, lambda: not is_up or cluster.history().latest.upgraded, pause=0.1)
+        postgres.data["shop_data"] = data
+        cluster.run(cluster.machines[0].die())
+        cluster.held -= held
+
+    with ThreadPoolExecutor() as pool:
+        killing = pool.submit(kill)
+        shop.refused("up", ACCEPT)
+        killing.result()
+    cluster.until("deployed", state)
+    assert "The rollback failed too" not in cluster.history().latest.message
+    running = {name: text for one in cluster.machines[1:] for name, text in one.systemd.active.items()}
+    assert (f"\nImage={image}\n" in running[DB], WEB in running) == (True, True)
 
 
 def test_the_next_leader_stops_no_database_that_has_its_new_version(postgres, shop, monkeypatch):

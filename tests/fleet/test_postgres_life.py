@@ -24,7 +24,8 @@ from flotilla.messages import database_calls as calls
 from flotilla.messages.errors import CtlError
 from flotilla.messages.image_names import format_kept_name
 from flotilla.messages.machine_requests import Image
-from flotilla.messages.volumes import Marker
+from flotilla.messages.protection import RestoredVolume, RestorePlan, SavedVolume
+from flotilla.messages.volumes import Marker, Volume
 from flotilla.node import database_tasks, images, pool, storage, upgrades, volume_tasks
 from flotilla.node.databases import postgres_upgrade
 
@@ -197,6 +198,12 @@ def test_an_upgrade_brings_all_over_and_each_step_may_be_repeated_or_undone(mach
     found = upgrades.read_majors(calls.ReadMajors((plan[1].new.image,), (str(machine.volume), "/missing")))
     assert found.images == {plan[1].new.image: calls.ServerImage(18, "/data")}
     assert found.data == {str(machine.volume): {".": plan[1].old.number}}
+    restore = RestorePlan(volumes=(RestoredVolume(Volume(str(machine.volume), "a"), SavedVolume("any", "a")),))
+    (staged := storage.Storage(str(machine.volume)).incoming().create() / "pg/global").mkdir(parents=True)
+    (staged / "pg_control").touch()
+    (staged.parent / "PG_VERSION").write_text("15\n")
+    assert upgrades.read_majors(calls.ReadMajors((), (), restore)).data == {str(machine.volume): {"pg": 15}}
+    shutil.rmtree(staged.parents[1])
     upgrades.check(calls.CheckUpgrade(*plan))
     with pytest.raises(CtlError, match="stop that first"):
         upgrades.convert(calls.ConvertData(*plan))

@@ -21,7 +21,6 @@ from test_viewer import as_viewer
 
 from flotilla.common.unit.records import BUILT
 from flotilla.etcd import op_put
-from flotilla.fleetd.leader import notices
 from flotilla.fleetd.releases import forecasts, what_if
 from flotilla.fleetd.releases.simulation import Simulation
 from flotilla.messages.commit_logs import Survey
@@ -32,21 +31,14 @@ DB = "db: {image: db, volumes: ['data:/data']}"
 ON_EACH = "name: shop\nservices: {web: {image: web, deploy: {replicas: %d, placement: {max_replicas_per_node: 1}}}}"
 
 
-def count_members(shop: Shop, count: int) -> None:
-    """Write what the leader's notifier does, which this cluster lacks."""
-    record = notices.Record(etcd={f"https://member-{number}:2379": True for number in range(count)})
-    api = shop.cluster.api
-    shop.cluster.run(api.etcd.txn([], [op_put(api.keys.notices, notices.encode(record))]))
-
-
 @pytest.fixture(autouse=True)
 def _three_members(request) -> None:
     if "shop" in request.fixturenames:
-        count_members(request.getfixturevalue("shop"), 3)
+        request.getfixturevalue("shop").count_members(3)
 
 
 def test_nothing_is_promised_before_the_members_of_etcd_are_counted(shop: Shop) -> None:
-    count_members(shop, 0)
+    shop.count_members(0)
     assert "may die is not known: the leader has not counted the members of etcd" in shop.ok("status")
     assert json.loads(shop.ok("status", "--format=json"))["what_if"]["may_die"] is False
 
@@ -55,7 +47,7 @@ def test_a_forecast_is_computed_again_only_after_a_change(shop: Shop, monkeypatc
     predict, calls = what_if.predict_deaths, []
     monkeypatch.setattr(what_if, "predict_deaths", lambda *given: calls.append(1) or predict(*given))
     assert ("Any one machine may die" in shop.ok("status"), "Any one" in shop.ok("status"), calls) == (True, True, [1])
-    count_members(shop, 2)
+    shop.count_members(2)
     assert "Not every machine may die" in shop.ok("status")
 
 
@@ -66,7 +58,7 @@ def test_a_synchronous_log_keeps_commits_and_stalls_them_without_its_receiver(sh
     assert "Any one machine may die, at the cost of a failover." in said
     assert f"would fail over, and lose in shop_data no commit (standby on {host}); in shop_more changes since" in said
     assert f"If {host} dies: commits in shop_data would stall for some seconds\n" in said
-    count_members(shop, 2)
+    shop.count_members(2)
     assert f"If {host} dies: commits in shop_data would stall until etcd is back\n" in shop("status")[1]
 
 

@@ -11,6 +11,7 @@ from types import MappingProxyType
 from typing import Any
 
 from .machine_requests import COPY_SECONDS, LOOK_SECONDS, SLOW_SECONDS, Call
+from .protection import RestorePlan
 
 _NOTHING: Mapping[str, Any] = MappingProxyType({})
 
@@ -72,7 +73,10 @@ class Majors:
 
 @dataclass(frozen=True)
 class ReadMajors(Call[Majors]):
-    """Tell the major versions of PostgreSQL in these images and volumes."""
+    """Tell the major versions of PostgreSQL in these images and volumes.
+
+    :ivar staged: a plan of whose volumes the staged data are read, under the names that they are going to have
+    """
 
     name = "read-majors"
     seconds = LOOK_SECONDS
@@ -80,6 +84,7 @@ class ReadMajors(Call[Majors]):
 
     images: tuple[str, ...]
     volumes: tuple[str, ...]
+    staged: RestorePlan | None = None
 
 
 @dataclass(frozen=True)

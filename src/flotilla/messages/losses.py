@@ -24,6 +24,8 @@ class LossKind(StrEnum):
     CERTIFICATE = "certificate"
     HISTORY = "history"
     SECRET = "secret"
+    PASSWORD = "password"
+    """A database would get a password that no secret gives, and that may differ by mistake."""
     VERSION = "version"
     """A database would leave its major version, to which no rollback returns."""
 

@@ -148,11 +148,16 @@ def _stage_copies(plan: RestorePlan) -> None:
         volume_tasks.rsync(one.volume.name, source, f"{folders[one.volume.name]}/")
 
 
+def locate_staged(plan: RestorePlan, restored: RestoredVolume) -> Path:
+    """Return the folder with the staged data of one of a plan's volumes."""
+    name = restored.volume.name
+    return _locate_subvolume(plan) / name if restored.in_pool else Storage(name).incoming(plan.upload).folder
+
+
 def _inspect_staged(plan: RestorePlan) -> None:
     """Give foreign files their owners, and fail for a volume that has arrived empty and should not have."""
     for restored in (volume for volume in plan.volumes if volume.is_foreign or volume.needs_files):
-        storage = Storage(restored.volume.name)
-        staged = _locate_subvolume(plan) / storage.name if restored.in_pool else storage.incoming(plan.upload).folder
+        storage, staged = Storage(restored.volume.name), locate_staged(plan, restored)
         if restored.needs_files and not has_files(staged):
             raise CtlError(f"{restored.source.name} {ARRIVED_EMPTY}")
         if restored.is_foreign:

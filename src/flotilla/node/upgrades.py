@@ -19,7 +19,7 @@ from pathlib import Path
 
 from ..messages import database_calls as calls
 from ..messages.errors import CtlError
-from . import images, pool, volume_tasks
+from . import images, pool, staging, volume_tasks
 from .databases import postgres_upgrade as postgres
 from .databases.signatures import find_databases
 from .programs import output, run
@@ -36,11 +36,12 @@ def read_majors(call: calls.ReadMajors) -> calls.Majors:
         texts = images.inspect(image.id)["Config"].get("Env") if (image := images.find(pinned)) else None
         if server := postgres.describe_image(dict(text.partition("=")[::2] for text in texts or ())):
             servers[pinned] = server
-    for storage in map(Storage, call.volumes):
-        if storage.path:
-            top = Path(storage.bound or storage.path).resolve()
-            found = {folder: postgres.read_major(top / folder) for folder in find_databases(top)}
-            data[storage.name] = {folder: major for folder, major in found.items() if major}
+    tops = {one.name: Path(one.bound or one.path) for one in map(Storage, call.volumes) if one.path}
+    if plan := call.staged:
+        tops |= {restored.volume.name: staging.locate_staged(plan, restored) for restored in plan.volumes}
+    for name, top in tops.items():
+        found = {folder: postgres.read_major(top.resolve() / folder) for folder in find_databases(top.resolve())}
+        data[name] = {folder: major for folder, major in found.items() if major}
     return calls.Majors(servers, data)
 
 

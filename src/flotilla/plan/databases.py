@@ -77,7 +77,8 @@ class Pair(NamedTuple):
     new: Server
 
 
-def _may_be_server(service: Service, pins: Sequence[ImagePin]) -> bool:
+def may_be_server(service: Service, pins: Sequence[ImagePin]) -> bool:
+    """Whether a service has PostgreSQL's port or its kind of dump, and keeps running."""
     exposes = any(f"{_PORT}/tcp" in pin.ports for pin in pins if pin.reference == service.image)
     ports = (port.target for port in (*map(parse_port, service.config.expose), *service.config.ports))
     return not service.ends and (exposes or service.dump == POSTGRES or _PORT in ports)
@@ -91,7 +92,7 @@ def list_changed(plan: ReleasePlan, known: Known) -> list[tuple[Service, Service
     changed, found = {change.service for change in plan.changes}, []
     for old in filter(data_mounts, before.services):
         new = after.service(old.name) or after.service(name_service(old.name, before.name, after.name))
-        if new and new.name in changed and _may_be_server(new, plan.release.images):
+        if new and new.name in changed and may_be_server(new, plan.release.images):
             found.append((old, new))
     return found
 
@@ -125,20 +126,25 @@ def _with_first(plan: ReleasePlan, names: Collection[str]) -> ReleasePlan:
 
 
 def add_passwords(plan: ReleasePlan, pairs: Sequence[Pair], request: ReleaseRequest, known: Known) -> ReleasePlan:
-    """Return a plan in which each server gets a password that a secret has changed, and then its clients do.
+    """Return a plan in which each server gets its changed password, and then its clients do.
 
-    Any other variable may differ by mistake, as from a developer's ``.env``, and so never reaches the data.
+    One that is no secret may differ by mistake, as from a developer's ``.env``, and so has to be accepted.
     """
     passwords, details, errors = dict[str, tuple[str, ...]](), {}, []
     for old, new in () if known.source else pairs:
-        name = new.service.name
+        name, short = new.service.name, short_name(known.state.application.name, new.service.name)
+        has_new_data = {mount.source for mount in old.list_mounts()}.isdisjoint(one.source for one in new.list_mounts())
+        if has_new_data or not (old.password and new.password and old.password != new.password):
+            continue
         had, has = known.state.earlier.secrets.get(name, {}), plan.release.secrets.get(name, {})
         secrets = tuple(sorted({secret for secret, _version in had.items() ^ has.items()}))
-        if not (secrets and old.password and new.password and old.password != new.password):
-            continue
+        if not (secrets or request.roll_back):
+            text = f"service {name} has another POSTGRES_PASSWORD, which its database would get in place of its own"
+            loss = Loss(LossKind.PASSWORD, short, text, "deploy with the earlier value")
+            plan = replace(plan, losses=(*plan.losses, loss))
         units = [unit.name for unit in plan.release.units if unit.service == name and unit.state == "launched"]
         if not units:
-            hint = f"run 'flotilla start {short_name(known.state.application.name, name)}', and then this again"
+            hint = f"run 'flotilla start {short}', and then this again"
             errors.append(f"service {name} is stopped, so its database cannot take the new password: {hint}")
         passwords |= dict.fromkeys(units, secrets)
         details[name] = "password"

@@ -56,6 +56,11 @@ def list_undone(records: ClusterRecords, application: str, applied: Mapping[str,
 
 
 def find_settled_release(records: ClusterRecords, application: str) -> str:
-    """Return the token of an application's last release; "" while one is changing its units, or it has none."""
+    """Return the token of an application's last release; "" while one is changing its units, or it has none.
+
+    A release that has converted a database has a word meanwhile, as no earlier copy fits the database's new unit.
+    """
     history = records.applications.get(application)
+    if history and (holder := history.lock_holder) and holder.upgraded:
+        return f"{holder.token}+{len(holder.upgraded)}"
     return history.latest.token if history and history.latest and not history.lock_holder else ""

@@ -70,13 +70,19 @@ async def _list_held(secrets: SecretStore, now: Release, plan: RestorePlan) -> s
 
 
 async def judge_secrets(
-    store: ReleaseStore, history: Application, now: Release, plan: RestorePlan, saved: Collection[str]
+    store: ReleaseStore,
+    history: Application,
+    now: Release,
+    plan: RestorePlan,
+    saved: Collection[str],
+    cured: Collection[str],
 ) -> tuple[list[str], list[str]]:
     """Return a sentence with the cure for each secret that a plan's data may not know. Raises FileError.
 
     With them come the names of the passwords of which a service that writes to these data has had another value.
 
     :param saved: the names of the secrets that the copy holds, which are left out
+    :param cured: and of the passwords that the restore gives its databases
     """
     if not (plan.application and (moment := plan.second)):
         return [], []
@@ -92,6 +98,7 @@ async def judge_secrets(
     variables = [name for name in variables if _SECRET.search(name) and name not in derived]
     # what such a backup lacks was set since, or belongs to the repository
     changed = {name: is_kept for name, is_kept in changed.items() if name not in saved and (then or not saved)}
+    changed = {name: is_kept for name, is_kept in changed.items() if name not in cured}
     # in a new cluster all secrets are newer than the data, also those that were given their old values
     certain = {*variables, *(name for name, is_kept in changed.items() if then or is_kept)}
     passwords = sorted(filter(PASSWORD.search, certain & await _list_held(secrets, now, plan))) if certain else []

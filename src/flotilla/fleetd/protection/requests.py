@@ -37,7 +37,7 @@ from ...plan.saved_secrets import Choice, SavedSecrets
 from ...spec.deployment import Deployment
 from ...store.files import FileError, FileStore
 from ...store.keys import Keys
-from ...store.model import RecordError, encode_record
+from ...store.model import LAUNCHED, RecordError, encode_record
 from ..data.users import RefusedError
 from ..data.volume_store import Ask, VolumeStore
 from ..data.window_upkeep import make_survey
@@ -49,6 +49,7 @@ from ..releases.store import ReleaseStore
 from . import clusters, points_in_time, restore_plan, returning_secrets
 from .changed_secrets import judge_secrets
 from .restore_plan import Copy
+from .restored_databases import find_passwords
 
 #: How many machines try to read a repository before that counts as impossible.
 READERS = 2
@@ -288,7 +289,15 @@ class Requests:
                 saved = replace(saved, secrets={name: one for name, one in saved.secrets.items() if name not in newer})
                 volumes = [restored.volume.name for restored in plan.volumes]
                 choice = saved_secrets.choose(saved, known, release, volumes, plan.is_foreign)
-            warnings, doubted = await judge_secrets(ReleaseStore(files), history, release, plan, saved.secrets)
+            passwords = await find_passwords(SecretStore(files), release, replace(plan, secrets=choice.returning))
+            running = {unit.mark("Service") for unit in records.units.values() if unit.desired == LAUNCHED}
+            cured = {name for service in running & passwords.keys() for name in passwords[service] if not plan.left}
+            choice = replace(
+                choice,
+                staying=tuple(name for name in choice.staying if name not in cured),
+                doubted=tuple(name for name in choice.doubted if name not in cured),
+            )
+            warnings, doubted = await judge_secrets(ReleaseStore(files), history, release, plan, saved.secrets, cured)
             if names := ", ".join(sorted({*doubted, *choice.doubted})):
                 doubt = f"it is unknown whether services can log in to them with {names}"
         except (FileError, RecordError) as error:  # that must not keep the data from coming back

@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from ...messages.data_calls import InstallVolumes, StageVolumes
 from ...messages.machine_requests import Call
@@ -30,6 +31,7 @@ from ..data.volume_store import VolumeStore, write_records
 from ..data.work import WorkError, generations, run_together
 from .requests import put_protection
 from .restore_plan import list_commit, note_restore
+from .restored_databases import check_versions
 from .returning_secrets import ReturningSecrets
 from .run import Run, list_ended_copies, list_running
 
@@ -70,6 +72,7 @@ async def _prepare(run: Run, plan: RestorePlan, label: str) -> None:
             await run.start_services(waits=False)
         await run.note(progress=f"Preparing the data of {plan.title}")
         await _ask_all(run, plan, StageVolumes)
+        await check_versions(run.worker, run.release, plan, run.list_units())
         await run.note(stage=STAGED)
     list_commit(run.records, plan)
     await run.stop_services(lambda: _list_users(run, plan))
@@ -152,7 +155,7 @@ async def restore(run: Run, secrets: ReturningSecrets) -> None:
             await run.note(progress="Setting the secrets of that backup")
             await secrets.apply(run.worker, plan, run.token)
             await run.read_release()
-        await run.start_services(waits=not plan.left)
+        await run.start_services(not plan.left, partial(secrets.set_passwords, run.worker, run.release, plan))
     except WorkError as error:
         raise WorkError(f"{error}{await _advise_on_return(run, plan, label)}") from None
     if plan.left:

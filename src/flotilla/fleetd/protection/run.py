@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -244,12 +244,15 @@ class Run:
             await asyncio.sleep(0.02)  # changes that come together are judged together
         return with_names(self.records, failure.text) if failure else ""
 
-    async def start_services(self, waits: bool = True) -> None:
+    async def start_services(
+        self, waits: bool = True, follow: Callable[[Sequence[str]], Awaitable[None]] | None = None
+    ) -> None:
         """Start what was stopped, and the migrations that the data lack, each after what it depends on is up.
 
         After a failure the other services are started all the same, and no further migration is.
 
         :param waits: False if some are known to wait for their data
+        :param follow: what to do with the units of a step once they are up
         """
         stopped, failure = self.operation.stopped, ""
         is_held = not waits or has_stopped_service(self.records, self.name, stopped)
@@ -268,6 +271,11 @@ class Run:
             ended = list_ended_copies(self.records, step)
             await self._set_state([name for name in step if not (failure and name in jobs)], LAUNCHED)
             failure = failure or (await self._await_up(awaited, ended) if waits else "")
+            if follow and waits and not failure:
+                try:
+                    await follow(step)
+                except WorkError as error:
+                    failure = str(error)
         await self.note(stopped=())
         if failure:
             raise WorkError(f"{failure.rstrip('.')}: see 'flotilla -p {self.name} logs'" if self.name else failure)

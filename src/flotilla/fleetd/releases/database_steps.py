@@ -8,15 +8,19 @@ from __future__ import annotations
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 from ...common.unit.actions import Action, Failure
 from ...messages import database_calls as calls
 from ...messages.machine_calls import ProvideImages
+from ...messages.machine_requests import MachineRequest
 from ...messages.releases import DEPLOYING, Release, ReleaseStatus, ReleaseUnit, ServiceProgress
 from ...messages.service_names import name_replica
-from ...messages.volumes import format_aside_label
+from ...messages.volumes import Volume, format_aside_label
 from ...store.files import name_secrets_file
 from ...store.model import LAUNCHED, LOADED
+from ..data.migrations import find_settled_release
+from ..data.users import Users
 from ..data.volume_store import VolumeStore
 from ..data.work import Worker, WorkError
 
@@ -82,13 +86,52 @@ class DatabaseSteps:
             return Failure(f"The data of PostgreSQL cannot be converted: {error}")
         return None
 
+    def _find_volume(self, upgrade: calls.Upgrade) -> Volume | None:
+        """Return the record of an upgrade's volume, also after a failover."""
+        named = (volume for volume in self.worker.leader.records.volumes.values() if volume.name == upgrade.volume)
+        return next((volume for volume in named if upgrade.machine in (volume.machine, *volume.previous)), None)
+
+    def _is_failing_over(self, upgrade: calls.Upgrade) -> bool:
+        records, volume = self.worker.leader.records, self._find_volume(upgrade)
+        own = volume and (volume.move or records.is_gone(volume.machine)) and Users(records).protection(volume)
+        return bool(own and own.copy)
+
+    def _awaits_standby_copy(self, upgrade: calls.Upgrade) -> bool:
+        """Whether the standby copy is of the old version, and the next one has not failed."""
+        records, volume = self.worker.leader.records, self._find_volume(upgrade)
+        own = Users(records).protection(volume) if volume and volume.machine == upgrade.machine else None
+        if not (own and own.copy) or own.error or self.worker.snapshot(own.machine, own.application).error:
+            return False
+        is_old = own.copy.release != find_settled_release(records, own.application)
+        return is_old and not self.worker.lost(own.machine, own.copy.machine)
+
+    async def _read_version_elsewhere(self, upgrade: calls.Upgrade) -> int:
+        """Return the version of the data to which a database has failed over; 0 if it has not, or that is unknown."""
+        await self.worker.wait_until(lambda: not self._is_failing_over(upgrade), self.release.timeout)
+        if (volume := self._find_volume(upgrade)) is None or volume.machine == upgrade.machine:
+            return 0
+        report = await self.worker.ask(volume.machine, MachineRequest.of(calls.ReadMajors((), (volume.name,))))
+        found = report.get(calls.ReadMajors).data.get(volume.name, {})
+        return next((side.number for side in (upgrade.new, upgrade.old) if found.get(side.folder) == side.number), 0)
+
     async def prepare_rollback(self) -> Release:
         """Give each database its old data, unless it was up with the new ones. Return the release to roll back.
 
-        The rollback goes on after any failure: no version opens the data of the other.
+        After a failover it gets the version of the data that it has then. The rollback goes on after any failure: no
+        version opens the data of the other.
         """
-        kept = [upgrade for upgrade in self.release.upgrades if upgrade.unit in self.status.upgraded]
-        for upgrade in (upgrade for upgrade in self.release.upgrades if upgrade not in kept):
+        kept, undone = [], []
+        for upgrade in self.release.upgrades:
+            version = await self._read_version_elsewhere(upgrade)
+            if version == upgrade.new.number or (not version and upgrade.unit in self.status.upgraded):
+                kept.append(upgrade)
+            elif not version:
+                undone.append(upgrade)
+        if (upgraded := tuple(sorted(upgrade.unit for upgrade in kept))) != self.status.upgraded:
+            await self.update(upgraded=upgraded)
+        for upgrade in (upgrade for upgrade in kept if not self._has_new_unit(upgrade)):
+            await self.converge([replace(self._find_unit(upgrade), after=())])
+        for upgrade in undone:
             if self._has_new_unit(upgrade):
                 await self._stop([upgrade.unit])
             try:
@@ -98,12 +141,29 @@ class DatabaseSteps:
         services = {self._find_unit(upgrade).service for upgrade in kept}
         return replace(self.release, undo=tuple(unit for unit in self.release.undo if unit.service not in services))
 
+    def _knows_of(self, upgraded: set[str]) -> bool:
+        """Whether the leader's copy of the records has these units as upgraded, or the release is over."""
+        holder = self.worker.leader.records.applications[self.application].lock_holder
+        return not holder or upgraded <= {*holder.upgraded}
+
+    async def _await_standby_copy(self, upgrade: calls.Upgrade) -> Failure | None:
+        """Keep the clients waiting while a failover would lose what they write, and lead to the old version."""
+        await self.worker.wait_until(lambda: not self._awaits_standby_copy(upgrade), self.release.timeout)
+        if await self._read_version_elsewhere(upgrade) != upgrade.old.number:
+            return None
+        name = name_replica(self.application, upgrade.unit)
+        return Failure(f"The database {name} has failed over to its standby copy of version {upgrade.old.number}")
+
     async def follow(self, step: Iterable[Action]) -> Failure | None:
         """Do what is due once the units of a step are up, before any client's turn."""
         started = {action.name for action in step if action.state == LAUNCHED}
         upgraded = started.intersection(upgrade.unit for upgrade in self.release.upgrades)
         if upgraded and self.status.state == DEPLOYING and not self.release.seed.volumes:  # a new clone goes whole
             await self.update(upgraded=tuple(sorted(upgraded.union(self.status.upgraded))))
+            await self.worker.wait_until(partial(self._knows_of, upgraded))
+            for upgrade in (upgrade for upgrade in self.release.upgrades if upgrade.unit in upgraded):
+                if failure := await self._await_standby_copy(upgrade):
+                    return failure
         return await self._set_passwords(units) if (units := started.intersection(self.release.passwords)) else None
 
     async def _set_passwords(self, units: Collection[str]) -> Failure | None:
