@@ -14,7 +14,7 @@ from test_commit_logs import Database
 from test_earlier_clones import staged  # noqa: F401 (a fixture)
 
 from flotilla.fleetd.protection import operations
-from flotilla.messages.data_calls import ArchiveLogs, FindLogWindows
+from flotilla.messages.data_calls import ArchiveLogs, FindLogWindows, SpoolLog
 from flotilla.messages.log_archive import ArchiveReport, LogPiece
 from flotilla.messages.recovery_windows import RecoveryWindow
 from flotilla.messages.times import time_text
@@ -108,15 +108,19 @@ def test_a_backup_stands_in_for_the_log_only_when_it_is_asked_for(database, shop
 def uploads(database, shop, monkeypatch):
     """When machines were asked to send their logs, with each call. The target has them from 1005 until 2999."""
     calls, pretend = [], shop.cluster._pretend
+    database.spool = 1
 
     def answer(letter, call):
+        if isinstance(call, SpoolLog):
+            database.spool *= bool(call.volumes)
+            return database.spool
         if isinstance(call, FindLogWindows):
             return {"old": RecoveryWindow(1005, 2999, ("shop_data",), 7)}
         if not isinstance(call, ArchiveLogs):
             return pretend(letter, call)
         calls.append((time.monotonic(), call))
-        window = RecoveryWindow(1005, int(call.now) - 1, ("shop_data",), call.synchronous)
-        return ArchiveReport((LogPiece(call.synchronous, 1, call.now),), None if call.known else (window,))
+        window = RecoveryWindow(1005, int(call.now) - 1, ("shop_data",), call.current)
+        return ArchiveReport((LogPiece(call.current, 1, call.now),), None if call.known else (window,))
 
     monkeypatch.setattr(shop.cluster, "_pretend", answer)
     return calls
@@ -128,36 +132,47 @@ def await_backups(shop, count):
     return shop.cluster.backups[-1]
 
 
-def test_the_log_goes_to_the_target_twice_a_minute_and_a_new_one_gets_a_backup(database, shop, uploads, monkeypatch):
+@pytest.mark.parametrize("keys", ["", "standby: 1h", "standby: 1h, synchronous: false"])
+def test_the_log_is_sent_twice_a_minute_and_a_new_one_gets_a_backup(database, shop, uploads, monkeypatch, keys):
     def read_row():
         (row,) = json.loads(shop.ok("volume", "inspect", "shop_data"))
         return [one["last"] for one in row["recovery_windows"] if one["copy"] == "backup"], row["error"]
 
     monkeypatch.setattr(operations, "LOG_BACKUP_SECONDS", 20)
-    database.deploy("standby: 1h" + BACKUP)
-    number = database.logs["shop"].number
+    database.deploy(keys + BACKUP)
+    number = database.spool
     assert await_backups(shop, 1).log == number
     wait("three uploads", 100, lambda: len(uploads) >= 3, pause=1)
     assert uploads[2][0] - uploads[0][0] < 70
-    assert [(call.synchronous, call.known is None) for _time, call in uploads[:3]] == [
+    assert [(call.current, call.known is None) for _time, call in uploads[:3]] == [
         (number, lists) for lists in (True, False, False)
     ]
     assert (read_row(), len(shop.cluster.backups)) == (([""], ""), 1)
 
-    shop.cluster.failures[database.keeper, "archive-logs", False] = "the bucket is full"
+    shop.cluster.failures["a", "archive-logs", False] = "the bucket is full"
     wait("the failure", 100, lambda: "does not get to its backup target" in read_row()[1], pause=5)
     assert read_row()[0] != [""], "it no longer reaches until now"
     shop.cluster.failures.clear()
-    database.stream, starts = 0, shop.starts(DB)
-    assert await_backups(shop, 2).log == database.logs["shop"].number > number
+    database.spool, starts = number + 1, shop.starts(DB)
+    assert await_backups(shop, 2).log == number + 1
     wait("the new log at the target", 100, lambda: read_row() == ([""], ""), pause=5)
     assert shop.starts(DB) == starts
+    database.deploy(keys + BACKUP + ", keep: forever")
+    wait("the end of its spool", 100, lambda: (database.spool, read_row()) == (0, ([], "")), pause=5)
 
 
-@pytest.mark.parametrize("more", [", keep: forever", ", stop: true"])
-def test_no_log_goes_to_a_target_that_removes_nothing_or_whose_backups_stop_the_database(database, shop, uploads, more):
-    database.deploy("standby: 1h" + BACKUP + more)
+def test_no_log_goes_to_a_target_that_removes_nothing(database, shop, uploads):
+    database.deploy("standby: 1h" + BACKUP + ", keep: forever")
     assert (await_backups(shop, 1).log, uploads) == (0, [])
+
+
+def test_a_new_log_brings_about_no_backup_that_stops_services(database, shop, uploads, monkeypatch):
+    monkeypatch.setattr(operations, "LOG_BACKUP_SECONDS", 0)
+    database.deploy(BACKUP + ", stop: true")
+    assert await_backups(shop, 1).log == 1
+    database.spool = 2
+    wait("two uploads", 100, lambda: sum(call.current == 2 for _time, call in uploads) >= 2, pause=5)
+    assert len(shop.cluster.backups) == 1
 
 
 def test_an_older_second_and_lost_data_come_from_a_backup_and_its_log(database, shop, uploads, staged):  # noqa: F811

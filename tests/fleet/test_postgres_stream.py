@@ -92,7 +92,14 @@ class Pair:
         return ""
 
     def _inspect(self, _filter):
-        return [{"Id": "db", "State": {"Pid": self.server.pid}, "Config": {"Labels": {"flotilla.unit": "db"}}}]
+        return [
+            {
+                "Id": "db",
+                "State": {"Pid": self.server.pid},
+                "Config": {"Labels": {"flotilla.unit": "db"}},
+                "Image": "id",
+            }
+        ]
 
     def _run_script(self, _container, script, *arguments, user=""):
         done = self.run("sh", "-c", script, "sh", *arguments, check=False)
@@ -102,10 +109,12 @@ class Pair:
 
     def _build_receiver(self, call, server, log, sockets, _login):
         """The shell stands for the engine's command, which is killed."""
-        self.receivers.append(file := self.top / f"receiver-{call.number}")
-        for folder in (*log.parents[:2], *sockets.parents[:2]):
+        self.receivers.append(file := self.top / f"receiver-{next(self.names)}")
+        for folder in (*log.parents[:3], *sockets.parents[:2]):
             folder.chmod(0o755)
-        command = postgres_servers.build_receiver(server, call.number, str(log), str(sockets), received_logs.SILENCE)
+        command = postgres_servers.build_receiver(
+            server, call.number, str(log), str(sockets), received_logs.SILENCE, call.end
+        )
         return ["sh", "-c", f'"$@" & echo $! >{file}; wait', "sh", *NOBODY, *command]
 
     def _await_receivers(self):

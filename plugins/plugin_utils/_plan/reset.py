@@ -49,7 +49,7 @@ def _shared_folders(host: Host) -> dict[str, t.Any]:
     """Return the folders that only this collection uses, as a service without a unit: they go whatever the host ran."""
     # the bundle stays, as packages do
     releases = etcd_programs.ROOT if host.layout.has_bundle else "/opt/flotilla"
-    kinds = ("access", "alarms", "backup-copies", "images", "standby", "updates", "volumes", "network")
+    kinds = ("access", "alarms", "backup-copies", "images", "spools", "standby", "updates", "volumes", "network")
     state = [f"/var/lib/flotilla/{name}" for name in kinds]
     others = ["/etc/flotilla", "/var/cache/flotilla/restic", "/run/flotilla-network", KEY_DIRECTORY, ETCD_WAITS]
     return removed({"name": "flotilla-reset.service"}, [releases, host.layout.library, *state, *others])

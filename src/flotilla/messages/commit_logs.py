@@ -76,7 +76,7 @@ class Server:
     :ivar programs: the folder of its programs in the image
     :ivar socket: like ``config_file`` a path in the container
     :ivar image_volumes: the folders for which the engine would make volumes
-    :ivar image: as its release has pinned it; the leader fills that in
+    :ivar image: the engine's id of it; for another machine the leader puts in what its release has pinned
     """
 
     volume: str

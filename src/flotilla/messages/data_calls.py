@@ -260,10 +260,30 @@ class CheckRepository(_UsesRepository, Call[None]):
 
 
 @dataclass(frozen=True)
+class SpoolLog(Call[int]):
+    """Have the log of the databases in these volumes received on their own machine; without any, remove all spools.
+
+    Returns the number of the log once it has all earlier commits; 0 if no database runs that can stream.
+
+    :ivar number: the least for a new log
+    :ivar patience: seconds to wait for a database that does not answer yet
+    """
+
+    name = "spool-log"
+    seconds = SLOW_SECONDS
+    empty = 0
+    blocking_faults = ()
+    application: str
+    volumes: tuple[str, ...] = ()
+    number: int = 0
+    patience: int = 0
+
+
+@dataclass(frozen=True)
 class ArchiveLogs(_UsesRepository, Call[ArchiveReport]):
     """Bring the backup target up to date with those of an application's logs on this machine that a backup names.
 
-    :ivar synchronous: like ``now`` as for ``SurveyWindows``
+    :ivar current: the number of the log that has every commit from before ``now``; 0 if none has
     :ivar known: the pieces of the last report; None to list the repositories, and remove what no backup needs
     """
 
@@ -271,7 +291,7 @@ class ArchiveLogs(_UsesRepository, Call[ArchiveReport]):
     seconds = COPY_SECONDS
     empty = ArchiveReport()
     application: str
-    synchronous: int
+    current: int
     now: float
     known: tuple[LogPiece, ...] | None = None
 

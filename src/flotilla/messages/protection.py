@@ -79,7 +79,7 @@ class Backup:
     :ivar cluster: the id of the one that has made it; "" in older backups
     :ivar host: the name of one of that cluster's machines, by which people know it
     :ivar is_own: in answers of the API, whether that is the cluster that answers; None if it is not known
-    :ivar log: the number of the commit log that continues it, and goes to its target too; 0 if none does
+    :ivar log: the number of the log that continues it at its target; 0 if none does
     """
 
     time: float
@@ -382,6 +382,7 @@ class Protection:
     :ivar rewound: by the ids of the volumes that have gone back to an earlier backup than the newest, its time
     :ivar tried: the digest of the target and the dumps that the last backup has had
     :ivar windows: the times that its logs give, by the ids of their machines, and as BACKUP at the target
+    :ivar log: the number of the one that its databases now write for the target; 0 if they write none
     :ivar log_error: why its log does not get to the target
     """
 
@@ -401,6 +402,7 @@ class Protection:
     rewound: Mapping[str, float] = field(default_factory=dict)
     tried: str = ""
     windows: Mapping[str, tuple[RecoveryWindow, ...]] = field(default_factory=dict)
+    log: int = 0
     log_error: str = ""
 
     @property

@@ -38,7 +38,7 @@ from ..messages.data_calls import (
 from ..messages.errors import CtlError
 from ..messages.image_names import kept_name
 from ..messages.volumes import OWNER_LABEL, UNRECORDED, VOLUME_NAME, Marker, is_folder, is_old_copy, size_text
-from . import frozen, pool
+from . import frozen, pool, spools
 from .foreign_containers import is_foreign
 from .images import images
 from .log_tasks import list_awaited
@@ -92,6 +92,7 @@ def list_data(call: ListData) -> Inventory:
         found.append(FoundVolume(one.name, marker, one.is_empty(), size, owners.get(one.name, "")))
     frozen.reclaim()
     pool.reclaim()
+    spools.reclaim()
     return Inventory(tuple(found), snapshots, list_awaited())
 
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Sends a standby machine's logs to the backup target, and adds them to a backup. All raise CtlError and OSError.
+"""Sends a machine's spools to the backup target, and adds them to a backup. All raise CtlError and OSError.
 
 They have a repository of their own: the locks of so many uploads would fail the removal of old backups, and its check.
 Each upload supersedes the one before, until a piece is an hour long. So the repository stays quick to list.
@@ -21,19 +21,24 @@ from itertools import takewhile
 from pathlib import Path
 
 from ..common import codec
+from ..common.atomic_file import write_atomic
 from ..messages.data_calls import ArchiveLogs, FindLogWindows
 from ..messages.errors import CtlError
 from ..messages.log_archive import SUFFIX, ArchiveReport, Extent, LogPiece, find_window, join_windows, list_current
 from ..messages.protection import Backup, RestorePlan
 from ..messages.recovery_windows import RecoveryWindow
-from . import pool, received_logs, recovery_windows, restic, volume_tasks
+from . import pool, received_logs, recovery_windows, restic, spools, volume_tasks
 from .databases import postgres_wal
 from .restic import Repository
 
 #: Seconds of a log after which a new piece begins, and after which one that has got nothing is sent to say so.
 PIECE_SECONDS, IDLE_SECONDS = 3600, 600
+#: Bytes after which a new piece begins too: the spool keeps all segments of the newest one.
+PIECE_BYTES = 128 << 20
 #: A backup needs its log from its last checkpoint on, which is at most so many seconds older.
 CHECKPOINT_SECONDS = 86400
+# Files in a spool: from when on it has every commit; its state when it was last sent.
+_SINCE, _SENT = ".since", ".sent"
 
 
 def open_logs(backups: Repository) -> Repository:
@@ -68,31 +73,51 @@ def _export(log: Path, first: int, folder: Path, readings: int = recovery_window
     return segments[0].start, segments[-1].start, hashlib.sha256(segments[-1].path.read_bytes()).hexdigest()[:16]
 
 
-def _send(logs: Callable[[], Repository], bases: Sequence[pool.Base], last: LogPiece, call: ArchiveLogs) -> LogPiece:
-    """Return the newest piece of a log, after sending what the last one lacks."""
-    reach = recovery_windows.update_reach(bases[-1], call.synchronous, call.now)
-    if reach.until <= last.until:
-        return last
-    is_full = last.until - last.since > PIECE_SECONDS
+def _make_piece(spool: Path, last: LogPiece, until: float, outgoing: Path) -> LogPiece:
+    """Return the piece that follows or supersedes another, after putting its segments into a folder."""
+    is_long = any(one.last - one.first >= PIECE_BYTES for one in last.extents.values())
+    is_full = is_long or last.until - last.since > PIECE_SECONDS
     wanted = {volume: one.last if is_full else one.first for volume, one in last.extents.items()}
-    if (outgoing := received_logs.locate(call.application, last.log) / ".outgoing").exists():
-        shutil.rmtree(outgoing)
-    outgoing.mkdir()
-    try:
-        extents = {
-            log.name: Extent(origin.folder, origin.start, *_export(log, wanted.get(log.name, 0), outgoing / log.name))
-            for log, origin, _data in received_logs.list_logs(bases[-1], bases[-1].path)
-        }
-        if extents == last.extents and reach.until < last.until + IDLE_SECONDS and not reach.is_final:
+    extents = {}
+    for volume, origin in received_logs.read_origins(spool).items():
+        first, *others = _export(spool / volume, wanted.get(volume, 0), outgoing / volume)
+        extents[volume] = Extent(origin.folder, first, first, *others)
+    if wanted == {volume: one.first for volume, one in extents.items()}:
+        extents = {volume: replace(one, origin=last.extents[volume].origin) for volume, one in extents.items()}
+        return LogPiece(last.log, last.until if is_full else last.since, until, extents)
+    # it is the first, or the target lacks those whose segments have left the spool
+    return LogPiece(last.log, float(note.read_text()) if (note := spool / _SINCE).exists() else 0.0, until, extents)
+
+
+def _send(logs: Callable[[], Repository], spool: Path, last: LogPiece, call: ArchiveLogs) -> LogPiece:
+    """Return the newest piece of a spool, after sending what the last one lacks, and remove the segments before it."""
+    written = max((moment for moment, _size in received_logs.measure_segments(spool)), default=0.0)
+    state = f"{written} {last.log == call.current}"
+    is_sent = last.id and (note := spool / _SENT).exists() and note.read_text() == state
+    if last.log == call.current:
+        until = call.now
+        # a piece gives only whole seconds, so another follows one from the second of a commit
+        if is_sent and written < int(last.until) and until < last.until + IDLE_SECONDS:
             return last
-        # else it is the first piece, or this machine has removed segments since the last one began
-        is_joined = wanted == {volume: one.first for volume, one in extents.items()}
-        since = (last.until if is_full else last.since) if is_joined else bases[0].taken
-        piece = LogPiece(last.log, since, reach.until, extents)
-        tag = restic.format_tag(restic.PIECE, json.dumps(codec.encode(piece)).encode())
-        return replace(piece, id=logs().save_tagged({one: outgoing / one for one in extents}, tag, last.id))
-    finally:
-        shutil.rmtree(outgoing)
+    elif is_sent:
+        return last
+    else:
+        volumes = received_logs.read_origins(spool)
+        until = min((postgres_wal.find_last_commit(spool / volume) for volume in volumes), default=0.0)
+    if until > last.until:
+        shutil.rmtree(outgoing := spool / ".outgoing", ignore_errors=True)  # of an upload that was killed
+        outgoing.mkdir()
+        try:
+            piece = _make_piece(spool, last, until, outgoing)
+            tag = restic.format_tag(restic.PIECE, json.dumps(codec.encode(piece)).encode())
+            last = replace(piece, id=logs().save_tagged({one: outgoing / one for one in piece.extents}, tag, last.id))
+        finally:
+            shutil.rmtree(outgoing)
+        write_atomic(spool / _SINCE, str(last.since))
+        for volume, extent in last.extents.items():
+            postgres_wal.trim_before(spool / volume, extent.first)
+    write_atomic(spool / _SENT, state)
+    return last
 
 
 def _tidy(logs: Repository, backups: restic.Listing) -> list[LogPiece]:
@@ -113,12 +138,10 @@ def archive(repository: Repository, call: ArchiveLogs) -> ArchiveReport:
         if call.known is None:
             listing = repository.read()
             known = [*(LogPiece(one.log) for one in listing.backups if one.log), *_tidy(logs(), listing)]
-        bases, sent = pool.read_bases(call.application), []
-        for last in {piece.log: piece for piece in known}.values():
-            if own := [base for base in bases if base.content.log == last.log]:
-                sent.append(_send(logs, own, last, call))
-            elif last.log == call.synchronous and received_logs.locate(call.application, last.log).exists():
-                raise CtlError(f"keeps no earlier times of it, as for lack of room in {pool.POOL}: make room")
+        newest, own = {piece.log: piece for piece in known}, spools.list_spools(call.application)
+        sent = [_send(logs, spool, newest[int(spool.name)], call) for spool in own if int(spool.name) in newest]
+        for spool in (one for one in own[:-1] if int(one.name) in newest.keys() - {call.current}):
+            spools.remove(spool)
     if listing is None:
         return ArchiveReport(tuple(sent))
     return ArchiveReport(tuple(sent), tuple(join_windows(find_window(one, [*known, *sent]) for one in listing.backups)))

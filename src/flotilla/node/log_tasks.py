@@ -40,6 +40,20 @@ def _run_script(container: str, script: str, *arguments: str, user: str = "") ->
     )
 
 
+def ask_server(server: Server, script: str, *arguments: str) -> str:
+    """Return what a script prints in a server's container."""
+    return _run_script(server.container, script, *arguments)
+
+
+def locate_data(server: Server) -> Path:
+    return Storage(server.volume).folder / server.folder
+
+
+def connect(server: Server) -> socket.socket:
+    """Return a connection to a server's socket."""
+    return relays.connect_inside(_find_postmaster(server.volume, server.folder) / "root", server.socket)
+
+
 def _locate_settings(application: str) -> Path:
     return SETTINGS / check_name(application)
 
@@ -79,45 +93,43 @@ def _find_postmaster(volume: str, folder: str) -> Path:
     return process
 
 
-def _describe_server(application: str, volume: str, folder: str) -> tuple[Server, list[str]]:
+def _describe_server(application: str, volume: str, folder: str, waits: bool) -> tuple[Server, list[str]]:
     """Return a server that can stream, and its lax modes of commit. Raises CtlError with the reason if it cannot."""
     process = _find_postmaster(volume, folder)
     containers = (one for one in inspect_containers(f"--filter=volume={volume}") if one["State"]["Pid"])
     own = (one for one in containers if (process / "ns/mnt").samefile(f"/proc/{one['State']['Pid']}/ns/mnt"))
     if not (container := next(own, None)):
         raise _NotUpError("it runs in no container")
+    if not (unit := (container["Config"]["Labels"] or {}).get("flotilla.unit")):  # such as that of pg_upgrade
+        raise _NotUpError("it runs in no service")
     try:
         description = postgres_servers.Description.parse(_run_script(container["Id"], postgres.DESCRIBE))
     except (CtlError, ValueError) as error:
         raise _NotUpError(f"it does not answer psql: {error}") from None
-    if obstacle := description.find_obstacle():
+    if obstacle := description.find_obstacle(waits):
         raise CtlError(obstacle)
     if (process / "cwd/pg_wal").is_symlink():
         raise CtlError("its pg_wal is a link: move that into its data directory")
-    if not _has_settings(process, application):
+    if waits and not _has_settings(process, application):
         raise CtlError(
             f"its container is from before its standby could stream: run 'flotilla -p {application} restart' once"
         )
-    if _read_awaited(application).get(volume, description.awaited) != description.awaited:
+    if waits and _read_awaited(application).get(volume, description.awaited) != description.awaited:
         raise CtlError("its postgresql.conf has lost the line by which commits wait: the cluster adds that again")
     owner, config = process.stat(), container["Config"]
     server = Server(
-        *(
-            volume,
-            folder,
-            container["Id"],
-            (config["Labels"] or {}).get("flotilla.unit", ""),
-            f"{owner.st_uid}:{owner.st_gid}",
-        ),
+        *(volume, folder, container["Id"], unit, f"{owner.st_uid}:{owner.st_gid}"),
         programs=str((process / "exe").readlink().parent),
         socket=description.socket,
         config_file=description.settings["config_file"],
         image_volumes=tuple(sorted(config.get("Volumes") or ())),
+        image=container["Image"],
     )
     return server, description.list_lax_modes()
 
 
-def survey(call: calls.SurveyDatabases) -> Survey:
+def survey(call: calls.SurveyDatabases, waits: bool = True) -> Survey:
+    """:param waits: whether commits are going to wait for the receivers"""
     servers: dict[str, Server] = {}
     notes, warnings, partial, silent = [], [], set[str](), set[str]()
     for storage in (one for one in map(Storage, call.volumes) if one.path):
@@ -128,7 +140,7 @@ def survey(call: calls.SurveyDatabases) -> Survey:
                 notes.append(f"{said} keeps the interval")
                 continue
             try:
-                server, lax_modes = _describe_server(call.application, storage.name, folder)
+                server, lax_modes = _describe_server(call.application, storage.name, folder, waits)
             except (_NotUpError, OSError) as error:
                 notes.append(f"{said} keeps the interval, as {error}")
                 silent.add(storage.name)
@@ -169,9 +181,8 @@ def serve(call: calls.ServeLog) -> None:
         raise CtlError("is not in the cluster's network: run site.yml")
     with socket.create_server((address, call.port)) as listener:
         for server in call.servers:
-            root = _find_postmaster(server.volume, server.folder) / "root"
-            login = _run_script(server.container, postgres.PRINT_LOGIN)
-            with _accept(listener, call) as far, relays.connect_inside(root, server.socket) as near:
+            login = ask_server(server, postgres.PRINT_LOGIN)
+            with _accept(listener, call) as far, connect(server) as near:
                 received_logs.send_text(far, login)
                 relays.limit_silence(far, SILENCE)
                 with received_logs.locked(call.application):
@@ -198,7 +209,7 @@ def require(call: calls.RequireLog) -> None:
             output("sync", str(file), str(folder))  # also after a power cut no commit may pass
     _reload(call.application)
     for server in call.servers:
-        _run_script(server.container, postgres.CONFIRM_WAITING, postgres_servers.name_receiver(call.number))
+        ask_server(server, postgres.CONFIRM_WAITING, postgres_servers.name_receiver(call.number))
 
 
 def await_break(call: calls.AwaitLogBreak) -> bool:

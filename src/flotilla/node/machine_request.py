@@ -240,6 +240,7 @@ DATA_FUNCTIONS: Mapping[type[Call[Any]], str] = {
     data.ReceiveLog: "received_logs.receive",
     data.MeasureLog: "received_logs.measure",
     volumes.SurveyWindows: "recovery_windows.survey",
+    data.SpoolLog: "spools.spool_log",
     data.ArchiveLogs: "log_archive.archive",
     data.FindLogWindows: "log_archive.find_windows",
 }

@@ -15,6 +15,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import secrets
 import shutil
 import socket
 import subprocess
@@ -55,6 +56,15 @@ class Origin:
 
     folder: str
     start: int
+
+
+@dataclass(frozen=True)
+class Receiver:
+    """Which log a receiver gets. ``end`` is as for :func:`.postgres_servers.build_receiver`."""
+
+    application: str
+    number: int
+    end: int = 0
 
 
 def check_name(application: str) -> str:
@@ -118,13 +128,11 @@ def _connect(call: calls.ReceiveLog) -> socket.socket:
             time.sleep(0.05)
 
 
-def _build_container(
-    call: calls.ReceiveLog, server: Server, log: Path, sockets: Path, login: Iterable[str]
-) -> list[str]:
+def _build_container(call: Receiver, server: Server, log: Path, sockets: Path, login: Iterable[str]) -> list[str]:
     """Return the command that runs a receiver. Its container outlives that process."""
     if not (image := next((name for name in (server.image, kept_name(server.image)) if images([name])), "")):
         raise CtlError(f"lacks the image {server.image}")
-    program, *arguments = postgres_servers.build_receiver(server, call.number, "/.log", "/.sockets", SILENCE)
+    program, *arguments = postgres_servers.build_receiver(server, call.number, "/.log", "/.sockets", SILENCE, call.end)
     return [
         *("env", "--unset=INVOCATION_ID"),  # with it podman would leave the container's monitor in this unit
         *(
@@ -135,7 +143,7 @@ def _build_container(
             f"--label={RECEIVER_LABEL}={call.application}",
             "--no-healthcheck",
         ),
-        f"--name=flotilla-receiver-{server.volume}-{call.number}",
+        f"--name=flotilla-receiver-{server.volume}-{call.number}-{secrets.token_hex(2)}",
         *("--network=none", "--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges"),
         *(f"--user={server.user}", f"--volume={log}:/.log:z", f"--volume={sockets}:/.sockets:z"),
         *(f"--tmpfs={path}" for path in server.image_volumes),
@@ -186,10 +194,16 @@ def _accept(listener: socket.socket) -> socket.socket | None:
         return None
 
 
-def _receive_from(call: calls.ReceiveLog, server: Server) -> None:
-    log, (user, group) = locate(call.application, call.number) / server.volume, map(int, server.user.split(":"))
-    log.mkdir(mode=0o700, parents=True)
+def start_receiver(call: Receiver, server: Server, log: Path, relay: Path, far: socket.socket, login: str) -> None:
+    """Return when a receiver writes to the folder of a log, which it continues if that has one.
+
+    :param far: leads to the server, and is closed
+    :param login: what :data:`.postgres.PRINT_LOGIN` has printed
+    """
+    user, group = map(int, server.user.split(":"))
+    log.mkdir(mode=0o700, parents=True, exist_ok=True)
     os.chown(log, user, group)
+    before = measure_segments(log, "*")
     with contextlib.ExitStack() as stack:
         sockets = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=_locate_state(call.application))))
         listener = stack.enter_context(socket.socket(socket.AF_UNIX))
@@ -198,20 +212,27 @@ def _receive_from(call: calls.ReceiveLog, server: Server) -> None:
         listener.setblocking(False)
         for path in (sockets, sockets / postgres_servers.SOCKET):
             os.chown(path, user, group)
-        far = stack.enter_context(_connect(call))
-        far.sendall(call.password.encode())
-        login = postgres_servers.format_login(*_receive_text(far).split("\n")[:2])
-        words = _build_container(call, server, log, sockets, login)
+        variables = postgres_servers.format_login(*login.split("\n")[:2])
+        words = _build_container(call, server, log, sockets, variables)
         streams: Any = {"stdin": subprocess.DEVNULL, "stdout": subprocess.DEVNULL, "stderr": subprocess.PIPE}
-        receiver = stack.enter_context(subprocess.Popen(words, env=os.environ | login, text=True, **streams))
+        receiver = stack.enter_context(subprocess.Popen(words, env=os.environ | variables, text=True, **streams))
         stack.callback(receiver.kill)  # only the engine's command, which takes more memory than the receiver
         with _await(lambda: _accept(listener), receiver) as near, locked(call.application):
-            relays.limit_silence(far, SILENCE)
-            relays.start(locate_relay(call.application, call.number, server.volume), near, far)
+            relays.start(relay, near, far)
         far.close()
-        origin = Origin(server.folder, _await(lambda: postgres_wal.find_start(log), receiver))
-    (file := log.with_name(f"{log.name}.json")).write_text(json.dumps(codec.encode(origin)))
+        start = _await(lambda: None if measure_segments(log, "*") == before else postgres_wal.find_start(log), receiver)
+    (file := log.with_name(f"{log.name}.json")).write_text(json.dumps(codec.encode(Origin(server.folder, start))))
     output("sync", str(file), str(file.parent), str(file.parent.parent))
+
+
+def _receive_from(call: calls.ReceiveLog, server: Server) -> None:
+    log = locate(call.application, call.number) / server.volume
+    with _connect(call) as far:
+        far.sendall(call.password.encode())
+        login = _receive_text(far)
+        relays.limit_silence(far, SILENCE)
+        relay = locate_relay(call.application, call.number, server.volume)
+        start_receiver(Receiver(call.application, call.number), server, log, relay, far, login)
 
 
 def receive(call: calls.ReceiveLog) -> None:
@@ -223,12 +244,16 @@ def receive(call: calls.ReceiveLog) -> None:
         _receive_from(call, server)
 
 
+def read_origins(folder: Path) -> dict[str, Origin]:
+    """Return, by volume, the origins in the folder of a log."""
+    return {file.stem: codec.decode(Origin, json.loads(file.read_bytes())) for file in sorted(folder.glob("*.json"))}
+
+
 def list_logs(snapshot: pool.Snapshot, top: Path) -> Iterator[tuple[Path, Origin, Path]]:
     """Yield each log that continues a snapshot, its origin, and its data directory in the snapshot or a copy of it."""
     folder = locate(snapshot.content.application, snapshot.content.log)
-    for file in sorted(folder.glob("*.json")):
-        origin = codec.decode(Origin, json.loads(file.read_bytes()))
-        yield file.with_suffix(""), origin, top / snapshot.get_folder(file.stem) / origin.folder
+    for volume, origin in read_origins(folder).items():
+        yield folder / volume, origin, top / snapshot.get_folder(volume) / origin.folder
 
 
 def add_to_copy(snapshot: pool.Snapshot, copy: Path, required: Collection[str]) -> None:
@@ -296,10 +321,10 @@ def remove(application: str) -> None:
         shutil.rmtree(folder)
 
 
-def measure_segments(folder: Path) -> list[tuple[float, int]]:
+def measure_segments(folder: Path, pattern: str = "*/*") -> list[tuple[float, int]]:
     """Return when each file in the folder of a log was last written, and its size."""
     found = []
-    for segment in folder.glob("*/*"):
+    for segment in folder.glob(pattern):
         with contextlib.suppress(FileNotFoundError):  # it has been completed or trimmed
             found.append(((status := segment.lstat()).st_mtime, status.st_size))
     return found

@@ -81,17 +81,22 @@ def _list_stretches(bases: Sequence[Base]) -> Iterator[Stretch]:
         yield Stretch(base, until, size + (later.changed if later else 0))
 
 
-def choose_expired(applications: Collection[Sequence[Stretch]], now: float, total: int, room: int) -> list[Base]:
-    """Return the bases that are too old, or beyond the budget: the oldest of whichever application takes most. Pure.
+def compute_budget(total: int, room: int, used: int) -> int:
+    """Return the bytes that logs may take on a disk; -1 if its reserve is in use. As many stay free as are kept. Pure.
 
     :param total: the bytes of the disk
-    :param room: those that are free beside its reserve. At least as many stay free as are kept
+    :param room: those that are free beside its reserve
     """
+    return min(total // SHARE, (room + used) // 2) if room > 0 else -1
+
+
+def choose_expired(applications: Collection[Sequence[Stretch]], now: float, total: int, room: int) -> list[Base]:
+    """Return the bases that are too old, or beyond the budget: the oldest of whichever application takes most. Pure."""
 
     def measure(stretches: Sequence[Stretch]) -> int:
         return sum(one.size for one in stretches)
 
-    budget = min(total // SHARE, (room + sum(map(measure, applications))) // 2) if room > 0 else -1
+    budget = compute_budget(total, room, sum(map(measure, applications)))
     old = [list(takewhile(lambda one: one.until < now - KEPT_SECONDS, own)) for own in applications]
     expired = [one.base for own in old for one in own]
     kept = [list(own[len(gone) :]) for own, gone in zip(applications, old, strict=True)]
@@ -147,7 +152,7 @@ def _find_last_commit(log: Path, start: int, data: Path) -> float:
     return last
 
 
-def update_reach(newest: Base, synchronous: int, now: float) -> Reach:
+def _update_reach(newest: Base, synchronous: int, now: float) -> Reach:
     """Return how far the log of a base reaches, and note that. The other arguments are as in ``SurveyWindows``."""
     known, logs = _read_reach(newest), list(received_logs.list_logs(newest, newest.path))
     if known.is_final or not logs:
@@ -182,7 +187,7 @@ def survey(call: SurveyWindows) -> WindowReport:
     report = WindowReport()
     for number, group in groupby(bases, lambda one: one.content.log):
         own = list(group)
-        reach = update_reach(own[-1], call.synchronous, call.now)
+        reach = _update_reach(own[-1], call.synchronous, call.now)
         window = RecoveryWindow(int(own[0].taken), int(reach.until) - 1, tuple(sorted(reach.segments)))
         if window.first <= call.second <= window.last:
             base = next(one for one in reversed(own) if int(one.taken) <= call.second)
@@ -210,6 +215,7 @@ def add_commits(log: Path, start: int, data: Path, second: int, readings: int = 
         earlier = takewhile(lambda commit: commit.time < second + 1, postgres_wal.read_commits(log, start, data))
         if end := max((commit.end for commit in earlier), default=0):
             postgres_wal.add_log(log, start, data, end)
+            postgres_wal.require_recovery(data)
     except (CtlError, FileNotFoundError):
         if readings == 1:
             raise

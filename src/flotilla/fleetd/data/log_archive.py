@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The leader's work on the logs at backup targets: it has machines send theirs, and records how far they lead."""
+"""The leader's work on the logs at backup targets: it has machines spool and send them, and records their reach."""
 
 from __future__ import annotations
 
@@ -10,16 +10,15 @@ from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from ...messages.commit_logs import LogPhase
-from ...messages.data_calls import ArchiveLogs
+from ...messages.data_calls import ArchiveLogs, SpoolLog
 from ...messages.log_archive import LogPiece
-from ...messages.protection import Protection
+from ...messages.protection import Backup, Protection
 from ...messages.recovery_windows import RecoveryWindow
-from ...messages.volumes import BACKUP
+from ...messages.volumes import BACKUP, is_folder
 from ...spec.deployment import Deployment
 from ..leader.records import ClusterRecords
 from .commit_logs import Work
-from .log_records import get_log
+from .users import Users
 from .window_upkeep import change_protection
 from .work import Worker, WorkError, read_current
 
@@ -27,22 +26,39 @@ from .work import Worker, WorkError, read_current
 UPLOAD_SECONDS = 30.0
 #: Seconds between two listings, with their removals; and while the log leads nowhere from the newest backup.
 LISTING_SECONDS, EARLY_LISTING_SECONDS = 3600.0, 300.0
+#: Seconds between two looks for a database in an application that has no log.
+SEARCH_SECONDS = 600.0
+#: The first protocol whose machines have spools.
+_SINCE = 6
 
 
 def is_archived(deployment: Deployment) -> bool:
     """Whether a log goes to the backup target. One that removes nothing would get a million snapshots a year."""
-    return bool(deployment.backup and deployment.backup.keep_seconds and not deployment.backup.stop)
+    return bool(deployment.backup and deployment.backup.keep_seconds)
 
 
-def find_continuing_log(records: ClusterRecords, deployment: Deployment) -> int:
-    """Return the number of the log that is to continue a backup which is made now; else 0."""
-    log = get_log(records, deployment.name)
-    return log.number * (log.phase is LogPhase.SYNCHRONOUS and is_archived(deployment))
+def _list_holders(records: ClusterRecords, application: str) -> dict[str, tuple[str, ...]]:
+    """Return the names of an application's volumes that could have a spool, by the ids of the present machines."""
+    own = [one for one in Users(records).list_data(application) if one.key in records.volumes]
+    own = [one for one in own if not (is_folder(one.name) or one.missing or records.is_gone(one.machine))]
+    machines = sorted({one.machine for one in own if records.presence[one.machine].protocol >= _SINCE})
+    return {machine: tuple(one.name for one in own if one.machine == machine) for machine in machines}
 
 
-def _note(windows: Sequence[RecoveryWindow], error: str, record: Protection) -> Protection:
+async def spool_log(worker: Worker, application: str, patience: int = 0) -> tuple[str, int]:
+    """Return the id of the machine and the number of a log that has all commits until now, or ("", 0).
+
+    Raises WorkError.
+    """
+    for machine, volumes in _list_holders(worker.leader.records, application).items():
+        if number := await worker.call(machine, SpoolLog(application, volumes, int(time.time()), patience)):
+            return machine, number
+    return "", 0
+
+
+def _note(windows: Sequence[RecoveryWindow], log: int, error: str, record: Protection) -> Protection:
     others = {place: own for place, own in record.windows.items() if place != BACKUP}
-    return replace(record, windows=others | ({BACKUP: tuple(windows)} if windows else {}), log_error=error)
+    return replace(record, windows=others | ({BACKUP: tuple(windows)} if windows else {}), log=log, log_error=error)
 
 
 @dataclass
@@ -88,41 +104,56 @@ class LogArchives:
     def list_work(self) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
         """Yield each piece of work as the upkeep takes it."""
         for name, record in self._leader.records.protections.items():
-            if (record.backup and record.backup.log) or BACKUP in record.windows or record.log_error:
+            has_log = record.log or record.log_error or BACKUP in record.windows
+            if has_log or (record.backup and record.backup_due):
+                rest = UPLOAD_SECONDS if has_log or (record.backup and record.backup.log) else SEARCH_SECONDS
                 made = record.backup and record.backup.time
-                yield ("archive", name), ("archive", name, made), UPLOAD_SECONDS, partial(self._archive, name)
+                yield ("archive", name), ("archive", name, made, rest), rest, partial(self._archive, name)
 
     async def _archive(self, name: str) -> None:
         stored = self._leader.records.get_protection(name).windows.get(BACKUP, ())
-        known, growing, failure = self._known.setdefault(name, _Known(windows=[v for v in stored if v.last])), 0, ""
+        known = self._known.setdefault(name, _Known(windows=[one for one in stored if one.last]))
+        now, holder, number, failure = time.time(), "", 0, ""
         try:
-            growing = await self._send(name, known)
+            deployment = (await read_current(self._worker.etcd, self._leader.records, name))[1]
+            record = self._leader.records.get_protection(name)
+            if not (record.backup and is_archived(deployment)) or record.backup.local_to or record.has_new_target:
+                await self._end(name, known, deployment, record)
+                return
+            try:
+                holder, number = await spool_log(self._worker, name)
+            finally:  # what has been received goes to the target in any case
+                if record.backup.log or BACKUP in record.windows:
+                    await self._send(deployment, record.backup, known, holder, number, now)
         except WorkError as error:
             known.facts, failure = None, f"the log of its database does not get to its backup target: {error}"
-        await change_protection(self._worker, name, partial(_note, known.list_windows(growing), failure))
+        windows = known.list_windows(0 if failure else number)
+        await change_protection(self._worker, name, partial(_note, windows, number, failure))
 
-    async def _send(self, name: str, known: _Known) -> int:
-        """Return the number of the log with which the target is up to date, or 0. Raises WorkError."""
-        deployment = (await read_current(self._worker.etcd, self._leader.records, name))[1]
-        records, growing = self._leader.records, 0
-        record, log = records.get_protection(name), get_log(records, name)
-        having = {*record.windows, *[log.machine] * log.is_open}
-        machines = sorted(one for one in having if (one, name) in records.snapshots and not records.is_gone(one))
-        if not (machines and record.backup and is_archived(deployment)) or record.has_new_target:
-            known.facts, known.windows = None, ()
-            return 0
-        facts = (record.backup.time, deployment.backup_settings, *machines)
-        is_listed = known.facts == facts and time.monotonic() < known.expires
+    async def _end(self, name: str, known: _Known, deployment: Deployment, record: Protection) -> None:
+        """Send no more. The spools stay for a new target, and for an application that may be deployed again."""
+        if record.log and deployment.services and not record.has_new_target:
+            for machine in _list_holders(self._leader.records, name):
+                await self._worker.call(machine, SpoolLog(name))
+        known.facts, known.windows = None, ()
+        await change_protection(self._worker, name, partial(_note, (), 0, ""))
+
+    async def _send(
+        self, deployment: Deployment, backup: Backup, known: _Known, holder: str, number: int, now: float
+    ) -> None:
+        """Have the machines send their spools, also one that the data have left. Raises WorkError."""
+        records, name, settings = self._leader.records, deployment.name, deployment.backup_settings
+        having = {machine for machine, pieces in known.pieces.items() if pieces and not records.is_gone(machine)}
+        machines = sorted(having.union([holder] if holder else _list_holders(records, name)))
+        is_listed = known.facts == (backup.time, settings) and time.monotonic() < known.expires
+        is_listed = is_listed and known.pieces.keys() >= {*machines}
         for machine in machines:  # one at a time, as a removal locks the repository
-            now, growing = time.time(), find_continuing_log(self._leader.records, deployment)
-            pieces = known.pieces[machine] if is_listed else None
-            report = await self._worker.call(
-                machine, ArchiveLogs(deployment.backup_settings, name, growing, now, pieces)
-            )
+            call = ArchiveLogs(settings, name, number, now, known.pieces[machine] if is_listed else None)
+            report = await self._worker.call(machine, call)
             known.pieces[machine] = report.pieces
             known.windows = known.windows if report.windows is None else report.windows
             known.extend(report.pieces)
-        if not is_listed:
-            leads = any(one.archived == record.backup.log for one in known.windows) or not record.backup.log
-            known.facts, known.expires = facts, time.monotonic() + (LISTING_SECONDS if leads else EARLY_LISTING_SECONDS)
-        return growing
+        if machines and not is_listed:
+            leads = any(one.archived == backup.log for one in known.windows) or backup.log != number or not number
+            known.facts = backup.time, settings
+            known.expires = time.monotonic() + (LISTING_SECONDS if leads else EARLY_LISTING_SECONDS)

@@ -22,7 +22,7 @@ from ...messages.volumes import Volume, advise_on_loss, size_text
 from ...plan.backups import choose_method, digest_settings, list_dumps
 from ...store.model import Unit
 from ..data.inventory import list_global_data
-from ..data.log_archive import find_continuing_log
+from ..data.log_archive import is_archived, spool_log
 from ..data.migrations import list_applied
 from ..data.users import Users
 from ..data.volume_store import VolumeStore
@@ -39,6 +39,8 @@ T = TypeVar("T")
 #: Seconds for which a first backup waits for volumes that no service has used yet.
 CONFIRMATION_SECONDS = 15.0
 DISCARD_SECONDS = 30.0
+#: Seconds for which a first backup waits for a database that is starting, so that its log continues that backup.
+START_SECONDS = 20
 _AWAITS_MOVE = "Waiting for the end of the move"
 
 
@@ -295,7 +297,10 @@ async def make_backup(run: Run) -> None:
         await run.change(lambda record: replace(record, tried=tried))
         await run.note(result=(f"{address} has backups of other data, so the first backup waits for its time.",))
         return
-    log = find_continuing_log(run.records, run.deployment)
+    log = 0
+    if is_archived(run.deployment) and not listing.local_to:  # it would fill the disk of the data, and be lost with it
+        with suppress(WorkError):  # the backup is worth having anyway, and the upkeep of the log says what is wrong
+            log = (await spool_log(run.worker, run.name, START_SECONDS * run.operation.is_first))[1]
     try:
         backup = await _save(run, calls)
     except WorkError:
@@ -307,10 +312,7 @@ async def make_backup(run: Run) -> None:
         await make_backup(run)
         return
     keep_from = compute_keep_from(run.record, settings.keep_seconds or 0, backup.time)
-    backup = replace(backup, cluster=cluster, host=run.records.host_name(min(calls)))
-    # the standby machine does not reach a target on another's disk
-    if log == find_continuing_log(run.records, run.deployment) and not backup.local_to:
-        backup = replace(backup, log=log)
+    backup = replace(backup, cluster=cluster, host=run.records.host_name(min(calls)), log=log)
     backup, lack = await _save_release(run, min(calls), backup, file)
     unpruned = await run.worker.call(min(calls), CommitBackup(file, run.token, backup, keep_from))
     warning = "; ".join(filter(None, (lack, unpruned)))

@@ -18,18 +18,14 @@ from functools import partial
 from typing import NamedTuple
 
 from ... import etcd as e
-from ...messages.commit_logs import LogPhase
 from ...messages.machine_requests import MachineReport, MachineRequest
-from ...messages.protection import CHECK, MIGRATE, RESTORE, STOP, VERIFY, Operation, Protection
+from ...messages.protection import CHECK, LIVE, MIGRATE, RESTORE, SNAPSHOT, STOP, VERIFY, Operation, Protection
 from ...messages.releases import DEPLOYING, FAILED, Application, ReleaseStatus
 from ...messages.volumes import BACKUP, STANDBY
-from ...plan.backups import digest_settings
+from ...plan.backups import choose_method, digest_settings
 from ...runtime.tasks import cancel_and_wait
 from ...spec.deployment import Deployment
 from ...spec.protection import NEVER
-from ..data.log_archive import is_archived
-from ..data.log_records import describe_situation, get_log
-from ..data.log_rule import is_on_its_way
 from ..data.migrations import has_stopped_service, list_pending
 from ..data.users import Users
 from ..data.volume_store import Ask
@@ -71,8 +67,8 @@ class Schedule(NamedTuple):
     target: str = ""
     """The address of the repository."""
     verifies_unasked: bool = False
-    is_archived: bool = False
-    """Whether the log of a database goes to the target too."""
+    method: str = ""
+    """That of the backups."""
 
 
 def read_schedule(deployment: Deployment) -> Schedule:
@@ -82,7 +78,7 @@ def read_schedule(deployment: Deployment) -> Schedule:
     events = {BACKUP: deployment.backup.times, CHECK: "", VERIFY[BACKUP]: times} if deployment.backup else {}
     events |= {VERIFY[STANDBY]: times} if any(one.standby for one in deployment.services) else {}
     address = deployment.backup.locate_repository(deployment.name) if deployment.backup else ""
-    return Schedule(events, digest_settings(deployment), address, not asked, is_archived(deployment))
+    return Schedule(events, digest_settings(deployment), address, not asked, choose_method(deployment))
 
 
 def awaits_data(records: ClusterRecords, application: str) -> bool:
@@ -98,23 +94,17 @@ def needs_first_backup(records: ClusterRecords, record: Protection, schedule: Sc
     own = users.protected.get(record.application)
     if own and not (own.copy and own.copy.is_of(own.volumes)):  # its volumes may be entering the pool
         return False
-    log = get_log(records, record.application)
-    if schedule.is_archived and is_on_its_way(log, describe_situation(record.application, users, records)):
-        return False  # the log is to continue the backup
     return any(one.used or one.key in records.found for one in users.list_data(record.application))
 
 
 def needs_backup_for_log(records: ClusterRecords, record: Protection, schedule: Schedule) -> bool:
-    """Whether a log continues no backup, as after a restart of its database, and one would pause nothing."""
-    log, last = get_log(records, record.application), record.backup
-    if not (schedule.is_archived and log.phase is LogPhase.SYNCHRONOUS and last) or last.log == log.number:
+    """Whether a log continues no backup, as after a move of its database, and one would pause nothing."""
+    if not (record.log and (last := record.backup)) or record.log == last.log:
         return False
-    users = Users(records)
-    own, data = users.protected.get(record.application), users.list_data(record.application)
     # a restore takes the newest backup, which must not be one of data that have begun anew
-    is_known = record.tried == schedule.settings and all(map(last.has, data))
-    is_pooled = own is not None and {one.key for one in data} <= {one.key for one in own.volumes}
-    return is_known and is_pooled and not (last.local_to or awaits_data(records, record.application))
+    is_known = record.tried == schedule.settings and all(map(last.has, Users(records).list_data(record.application)))
+    pauses_nothing = schedule.method == LIVE or schedule.method == last.method == SNAPSHOT
+    return is_known and pauses_nothing and not awaits_data(records, record.application)
 
 
 def is_suspect(record: Protection) -> bool:

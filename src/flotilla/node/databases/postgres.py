@@ -55,10 +55,7 @@ DESCRIBE = (
 #: Appends the line $2 to the file $1 unless it has it, and has that on the disk.
 ADD_LINE = """set -e; grep -qxF -- "$2" "$1" || printf '\\n%s\\n' "$2" >>"$1"; sync "$1"
 """
-# No commit waits until the checkpointer has read the settings, whatever sync_state says. It does so between two
-# checkpoints. Commits from before that are on the primary's disk, so the receiver has them once it has got that far.
-#: Ends with 0 when commits wait for the receiver named $1, and that has all earlier ones.
-CONFIRM_WAITING = (
+_AWAIT = (
     _CONNECT
     + """export PGOPTIONS='-c statement_timeout=0'
 await() {
@@ -69,7 +66,23 @@ await() {
     done
     echo "$3" >&2; exit 1
 }
-await "$1" "sync_state = 'sync'" 'it does not take the setting synchronous_standby_names'
+"""
+)
+#: Prints how far the server's log is on its disk.
+PRINT_POSITION = _CONNECT + "sql -c 'SELECT pg_current_wal_flush_lsn()'"
+#: Ends with 0 when the receiver named $1 has all earlier commits.
+CONFIRM_RECEIVED = (
+    _AWAIT
+    + """position=$(sql -c 'SELECT pg_current_wal_flush_lsn()')
+await "$1" "coalesce(write_lsn >= '$position', false)" 'its receiver does not catch up'
+"""
+)
+# No commit waits until the checkpointer has read the settings, whatever sync_state says. It does so between two
+# checkpoints. Commits from before that are on the primary's disk, so the receiver has them once it has got that far.
+#: Ends with 0 when commits wait for the receiver named $1, and that has all earlier ones.
+CONFIRM_WAITING = (
+    _AWAIT
+    + """await "$1" "sync_state = 'sync'" 'it does not take the setting synchronous_standby_names'
 sql -c CHECKPOINT -c CHECKPOINT
 position=$(sql -c 'SELECT pg_current_wal_flush_lsn()')
 await "$1" "sync_state = 'sync' AND flush_lsn >= '$position'" 'its receiver does not catch up'

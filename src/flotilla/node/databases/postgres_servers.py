@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from ...messages.commit_logs import Server
+from .postgres_wal import format_position
 
 NAME = "PostgreSQL"
 #: The major versions whose files :mod:`.postgres_wal` is known to read.
@@ -28,6 +29,11 @@ _RECEIVER_NAME = re.compile(r"flotilla_(\d+)")
 
 def name_receiver(number: int) -> str:
     return f"flotilla_{number}"
+
+
+def name_spool(number: int) -> str:
+    """Return the name of a receiver for which no commit waits."""
+    return f"flotilla_spool_{number}"
 
 
 def format_settings(number: int) -> str:
@@ -44,10 +50,14 @@ def format_include(path: str) -> str:
     return f"include_if_exists = '{path}'"
 
 
-def build_receiver(server: Server, number: int, log: str, sockets: str, silence: int) -> list[str]:
-    """Return the command that receives a log in a folder. The server drops it after so many silent seconds."""
-    login = f"host={sockets} port=5432 application_name={name_receiver(number)}"
-    options = ("--synchronous", "--no-loop", "--no-password", "--status-interval=1", f"--directory={log}")
+def build_receiver(server: Server, number: int, log: str, sockets: str, silence: int, end: int = 0) -> list[str]:
+    """Return the command that receives a log in a folder. The server drops it after so many silent seconds.
+
+    :param end: the position at which that of a spool stops; 0 for one for which commits may wait
+    """
+    login = f"host={sockets} port=5432 application_name={name_spool(number) if end else name_receiver(number)}"
+    mode = f"--endpos={format_position(end)}" if end else "--synchronous"
+    options = (mode, "--no-loop", "--no-password", "--status-interval=1", f"--directory={log}")
     return [f"{server.programs}/{RECEIVER}", *options, f"--dbname={login} options=-cwal_sender_timeout={silence}s"]
 
 
@@ -107,8 +117,8 @@ class Description:
         folder = self.settings["unix_socket_directories"].split(",")[0].strip(' "')
         return f"{folder}/.s.PGSQL.{self.settings['port']}"
 
-    def find_obstacle(self) -> str:
-        """Return why the server cannot stream, with the fix; else ""."""
+    def find_obstacle(self, waits: bool) -> str:
+        """Return why the server cannot stream, or if ``waits`` cannot wait for that, with the fix; else ""."""
         settings = self.settings
         if "data_directory" not in settings:
             return "POSTGRES_USER is no superuser: name one"
@@ -118,14 +128,14 @@ class Description:
             return "it is a replica"
         if settings["wal_level"] == "minimal" or settings["max_wal_senders"] == "0":
             return "its wal_level or max_wal_senders allows no replication: remove these settings"
-        if posixpath.split(settings["config_file"]) != (
+        if waits and posixpath.split(settings["config_file"]) != (
             posixpath.normpath(settings["data_directory"]),
             "postgresql.conf",
         ):
             return "its config_file is not that of its data directory: give your settings with -c"
         if self.is_overridden or settings["synchronous_standby_names"] not in ("", name_receiver(self.awaited)):
             return "it has synchronous_standby_names of its own: remove that, also an empty one"
-        if "remote_apply" in self.commit_modes:
+        if waits and "remote_apply" in self.commit_modes:
             return "it has synchronous_commit = remote_apply, which would wait for ever: set it to on"
         return "" if self.socket.startswith("/") else "it has no socket: remove unix_socket_directories"
 

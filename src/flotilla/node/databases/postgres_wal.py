@@ -24,6 +24,8 @@ _SEGMENT = re.compile(r"([0-9A-F]{8})([0-9A-F]{8})([0-9A-F]{8})(\.partial)?")
 # The beginnings of ControlFileData (pg_control.h) and of XLogLongPageHeaderData (xlog_internal.h).
 _CONTROL, _FIRST_PAGE = struct.Struct("=Q32xQ"), struct.Struct("=24xQII")
 _SECTOR = 512
+# In ControlFileData: the state, with DB_SHUTDOWNED and DB_IN_PRODUCTION.
+_STATE, _SHUT_DOWN, _IN_PRODUCTION = struct.Struct("=16xI"), 1, 6
 
 
 class Segment(NamedTuple):
@@ -49,6 +51,11 @@ def _open(path: Path) -> BinaryIO:
     if path.resolve() != path or not stat.S_ISREG(path.lstat().st_mode):
         raise CtlError(f"{path} is no plain file")
     return path.open("rb")
+
+
+def _read(path: Path) -> bytes:
+    with _open(path) as file:
+        return file.read()
 
 
 def _read_control(data: Path) -> tuple[int, int]:
@@ -90,9 +97,13 @@ def find_start(log: Path) -> int | None:
 
 def trim(log: Path, data: Path) -> None:
     """Remove the segments that a data directory has no use for."""
-    _system, redo = _read_control(data)
+    trim_before(log, _read_control(data)[1])
+
+
+def trim_before(log: Path, position: int) -> None:
+    """Remove the segments before a position, but for the last."""
     for segment in list_segments(log)[:-1]:
-        if segment.end <= redo:
+        if segment.end <= position:
             segment.path.unlink()
 
 
@@ -129,8 +140,7 @@ def _read_log(log: Path, start: int, data: Path) -> Iterator[wal_records.Record]
             if segment.start > reached:
                 return
             reached = segment.end
-            with _open(segment.path) as file:
-                yield segment.start, file.read()
+            yield segment.start, _read(segment.path)
 
     for record in wal_records.read_intact(read(), first, system):
         if record.content or not _is_unwritten(record, segments[-1]):
@@ -152,6 +162,20 @@ def find_damage(log: Path, start: int, data: Path) -> int | None:
 def format_position(position: int) -> str:
     """Return a position in a log as PostgreSQL writes it."""
     return f"{position >> 32:X}/{position & 0xFFFFFFFF:X}"
+
+
+def parse_position(text: str) -> int:
+    high, low = text.split("/")
+    return (int(high, 16) << 32) + int(low, 16)
+
+
+def find_last_commit(log: Path) -> float:
+    """Return the time of the last commit in a log's last two segments, or 0."""
+    if not (segments := list_segments(log)[-2:]):
+        return 0.0
+    contents = ((segment.start, _read(segment.path)) for segment in segments)
+    records = wal_records.read_intact(contents, segments[0].start, _read_first_page(segments[0].path)[0])
+    return max((wal_records.read_commit_time(one.content) or 0.0 for one in records if one.content), default=0.0)
 
 
 def read_commits(log: Path, start: int, data: Path) -> Iterator[Commit]:
@@ -204,6 +228,32 @@ def _is_part(received: bytes, own: bytes) -> bool:
     """Whether a page has nothing but what another one has. After a power cut any of its sectors may lack its end."""
     sectors = range(0, len(received), _SECTOR)
     return all(own.startswith(received[offset : offset + _SECTOR].rstrip(b"\0"), offset) for offset in sectors)
+
+
+def can_resume(log: Path, data: Path) -> bool:
+    """Whether a server has written a log's last segment and still has it, so that the log can go on without a gap.
+
+    Raises FileNotFoundError if it has no such segment.
+    """
+    return any(
+        _read_first_page(last.path)[0] and _is_part(_read(last.path), _read(data.resolve() / "pg_wal" / last.path.stem))
+        for last in list_segments(log)[-1:]
+    )
+
+
+def require_recovery(data: Path) -> None:
+    """Have a data directory recover at its start. One that was shut down would ignore later log, and overwrite it."""
+    control = bytearray(_read(path := data / "global/pg_control"))
+    if _STATE.unpack_from(control) != (_SHUT_DOWN,):
+        return
+    # the checksum is the last field, whose place differs by version
+    for end in range(_STATE.size, _SECTOR, 4):
+        if control[end : end + 4] == struct.pack("=I", wal_records.compute_checksum(bytes(control[:end]))):
+            struct.pack_into("=I", control, _STATE.size - 4, _IN_PRODUCTION)
+            struct.pack_into("=I", control, end, wal_records.compute_checksum(bytes(control[:end])))
+            path.write_bytes(control)
+            return
+    raise CtlError(f"{path} is damaged")
 
 
 def _join(own: bytes, received: bytes, page_size: int) -> bytes:

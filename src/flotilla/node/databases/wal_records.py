@@ -34,6 +34,14 @@ def _shift_byte(remainder: int) -> int:
 _CRC32C = [_shift_byte(byte) for byte in range(256)]
 
 
+def compute_checksum(content: bytes) -> int:
+    """Return the CRC-32C of a few bytes."""
+    remainder = _ONES
+    for byte in content:
+        remainder = _CRC32C[(remainder ^ byte) & 0xFF] ^ remainder >> 8
+    return remainder ^ _ONES
+
+
 class Record(NamedTuple):
     """What lies between two positions, without the headers of pages. It has no content if it cannot be read."""
 
