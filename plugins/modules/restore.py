@@ -27,8 +27,8 @@ options:
   time:
     description:
       - In ISO 8601. Without a zone, that of the controller applies.
-      - PostgreSQL with a standby gets the data of that second, and a time that its log does not reach is refused. For
-        any other application, and with O(source=backup), it is the newest backup until then.
+      - PostgreSQL with a standby or a backup gets the data of that second, and a time that its log does not reach is
+        refused. For any other application, and with O(source=backup), it is the newest backup until then.
     type: str
   source:
     description:

@@ -14,7 +14,8 @@ from support.lab import Lab
 from support.shop_with_data import Shop
 
 pytestmark = pytest.mark.usefixtures("_with_postgresql")
-STARTS = "docker ps --quiet | xargs -r docker inspect --format '{{.Id}} {{.State.StartedAt}}' | sort"
+# of the services; the receiver of a log comes with its backup
+STARTS = "docker ps -qf label=flotilla.unit | xargs -r docker inspect --format '{{.Id}} {{.State.StartedAt}}' | sort"
 
 
 def list_methods(shop: Shop) -> list[str]:

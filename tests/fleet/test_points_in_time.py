@@ -175,6 +175,15 @@ def test_a_new_log_brings_about_no_backup_that_stops_services(database, shop, up
     assert len(shop.cluster.backups) == 1
 
 
+def test_lost_data_do_not_get_the_commits_that_a_restore_has_undone(database, shop, uploads, staged):  # noqa: F811
+    database.deploy(BACKUP)
+    shop.cluster.backups[:] = [replace(await_backups(shop, 1), id="old")]
+    shop.ok("restore", "--yes")
+    shop.cluster.volumes["a"].discard("shop_data")
+    wait("the loss", SECONDS, lambda: "is gone" in shop.ok("volume", "ls", "--format=json"), pause=1)
+    assert "its log until" not in shop.ok("restore", "--dry-run")
+
+
 def test_an_older_second_and_lost_data_come_from_a_backup_and_its_log(database, shop, uploads, staged):  # noqa: F811
     database.deploy("standby: 1h" + BACKUP)
     shop.cluster.backups[:] = [replace(await_backups(shop, 1), time=1000.5, id="old", log=7)]

@@ -32,14 +32,33 @@ def list_copies(shop):
     return {window["copy"] for window in shop.records()["shop_data"]["recovery_windows"] if not window["last"]}
 
 
-def test_a_second_comes_back_as_a_clone_in_place_and_from_the_target(shop, lab, server):
+def provide_database(lab):
+    """Return a service of PostgreSQL, whose image the second host gets."""
     importing = ["docker", "import", *(f"--change={one}" for one in images.SERVERS["postgres:17"]), "-", "postgres:17"]
     with images.pack_servers().open("rb") as archive:
         subprocess.run([*lab.ssh(lab.hosts[1]), shlex.join(importing)], stdin=archive, check=True, timeout=SECONDS)
     db = {"image": "postgres:17", "environment": {"POSTGRES_HOST_AUTH_METHOD": "trust"}, "stop_signal": "SIGINT"}
+    return {**db, "volumes": ["data:/var/lib/postgresql/data"]}
+
+
+def test_with_a_backup_alone_a_second_after_a_restart_comes_back(shop, lab, server):
+    shop.describe({"db": {**provide_database(lab), **shop.keep_to(lab.hosts[1])}}, backup=server.settings)
+    shop.up()
+    wait("the log", SECONDS, lambda: list_copies(shop) == {"backup"}, pause=2)
+    shop.flotilla("restart", "db")
+    wait("the database", SECONDS, lambda: query(shop, "SELECT 1"))
+    query(shop, "CREATE TABLE orders AS SELECT generate_series(1, 10) n")
+    restore = ("restore", f"--time=@{end_second()}")
+    query(shop, "DROP TABLE orders")
+    wait("its upload", SECONDS, lambda: "and its log until" in shop.flotilla(*restore, "--dry-run"), pause=10)
+    shop.flotilla(*restore, "--yes")
+    assert wait("the restored rows", SECONDS, lambda: query(shop, "SELECT count(*) FROM orders")) == "10"
+
+
+def test_a_second_comes_back_as_a_clone_in_place_and_from_the_target(shop, lab, server):
     chosen = shop.keep_to(*lab.hosts[1:])
     services = {
-        "db": {**db, "volumes": ["data:/var/lib/postgresql/data"], **chosen},
+        "db": {**provide_database(lab), **chosen},
         "web": {**IDLE, "volumes": ["more:/more"], **chosen},
     }
     shop.describe(services, db={"standby": "1h"}, backup=server.settings)

@@ -80,8 +80,8 @@ def _make_piece(spool: Path, last: LogPiece, until: float, outgoing: Path) -> Lo
     wanted = {volume: one.last if is_full else one.first for volume, one in last.extents.items()}
     extents = {}
     for volume, origin in received_logs.read_origins(spool).items():
-        first, *others = _export(spool / volume, wanted.get(volume, 0), outgoing / volume)
-        extents[volume] = Extent(origin.folder, first, first, *others)
+        first, end, digest = _export(spool / volume, wanted.get(volume, 0), outgoing / volume)
+        extents[volume] = Extent(origin.folder, first, first, end, digest)
     if wanted == {volume: one.first for volume, one in extents.items()}:
         extents = {volume: replace(one, origin=last.extents[volume].origin) for volume, one in extents.items()}
         return LogPiece(last.log, last.until if is_full else last.since, until, extents)

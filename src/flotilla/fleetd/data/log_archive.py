@@ -39,9 +39,11 @@ def is_archived(deployment: Deployment) -> bool:
 
 def _list_holders(records: ClusterRecords, application: str) -> dict[str, tuple[str, ...]]:
     """Return the names of an application's volumes that could have a spool, by the ids of the present machines."""
+    if any(one.protocol < _SINCE for one in records.presence.values()):  # it would refuse a backup that names a log
+        return {}
     own = [one for one in Users(records).list_data(application) if one.key in records.volumes]
     own = [one for one in own if not (is_folder(one.name) or one.missing or records.is_gone(one.machine))]
-    machines = sorted({one.machine for one in own if records.presence[one.machine].protocol >= _SINCE})
+    machines = sorted({one.machine for one in own})
     return {machine: tuple(one.name for one in own if one.machine == machine) for machine in machines}
 
 

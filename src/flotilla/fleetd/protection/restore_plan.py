@@ -111,7 +111,8 @@ def note_restore(record: Protection, plan: RestorePlan, now: float) -> Protectio
         return record
     ids = {one.volume.id for one in plan.volumes} - {""}
     rewound = {key: time for key, time in record.rewound.items() if key not in ids}
-    if plan.origin == BACKUP and record.backup and plan.time < record.backup.time:
+    # the log of the newest backup has what its restore has undone
+    if plan.origin == BACKUP and (last := record.backup) and (plan.time < last.time or (last.log and not plan.until)):
         rewound |= dict.fromkeys(ids, plan.time)
     return replace(record, rewound=rewound, restored=now if plan.origin == BACKUP else record.restored)
 
