@@ -95,7 +95,7 @@ class Server:
             raise Compacted(f"revision {revision} is compacted", 11)
         found: dict[str, KV] = {}
         for event in self.history:
-            if event.revision <= revision and _between(event.key, key, end):
+            if event.revision <= revision and (_between(event.key, key, end) if end else event.key == key):
                 if event.kv is None:
                     found.pop(event.key, None)
                 else:
@@ -119,12 +119,14 @@ class Server:
             lease = int(operation.get("requestPut", {}).get("lease", 0))
             if lease and lease not in self.leases:
                 raise EtcdError("etcdserver: requested lease not found", 5)
-        before, ranges, deleted = len(self.history), [], 0
+        before, ranges, counts, deleted = len(self.history), [], [], 0
         revision = self.revision + 1
         for operation in operations:
             if "requestRange" in operation:
                 request = operation["requestRange"]
-                ranges.append(self.select(key_of(request), end_of(request)))
+                found, count = self._range(request)
+                ranges.append(found)
+                counts.append(count)
             elif "requestPut" in operation:
                 self._put(operation["requestPut"], revision)
             else:
@@ -134,7 +136,15 @@ class Server:
                 for kv in gone:
                     self._delete(kv.key, revision)
         self._settle(before, revision)
-        return TxnResult(holds, self.revision, tuple(ranges), deleted)
+        return TxnResult(holds, self.revision, tuple(ranges), deleted, tuple(counts))
+
+    def _range(self, request: Json) -> tuple[tuple[KV, ...], int]:
+        """The keys that a transaction reads, and their number before its filter."""
+        key, end, revision = key_of(request), end_of(request), int(request.get("revision", 0))
+        found = self.at(revision, key, end) if revision else self.select(key, end)
+        newer = (kv for kv in found if kv.mod >= int(request.get("min_mod_revision", 0)))
+        told = (replace(kv, value=b"") if request.get("keys_only") else kv for kv in newer)
+        return () if request.get("count_only") else tuple(told), len(found)
 
     def _holds(self, compare: Json) -> bool:
         target = compare["target"].lower()

@@ -34,7 +34,8 @@ async def _answer(etcd: MemoryEtcd, call: str, body: Json) -> Json:
             return {"kvs": [*map(_encode, found.kvs)]}
         case "kv/txn":
             result = await etcd.txn(body["compare"], body["success"])
-            ranges = ({"response_range": {"kvs": [*map(_encode, kvs)]}} for kvs in result.ranges)
+            counted = zip(result.ranges, result.counts, strict=True)
+            ranges = ({"response_range": {"kvs": [*map(_encode, kvs)], "count": count}} for kvs, count in counted)
             deleted = {"response_delete_range": {"deleted": result.deleted}}
             return {"succeeded": result.succeeded, "responses": [*ranges, deleted]}
         case "lease/grant":

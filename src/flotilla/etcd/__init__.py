@@ -5,4 +5,5 @@
 
 from .batches import *  # noqa: F403
 from .client import *  # noqa: F403
+from .listings import *  # noqa: F403
 from .messages import *  # noqa: F403

@@ -22,6 +22,7 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field
 from functools import lru_cache
+from typing import Any
 from urllib.parse import urlsplit
 
 import aiohttp
@@ -112,6 +113,8 @@ class Cluster:
     doubted: float = 0.0
     unsure: bool = True
     """Contact was lost, or never made: nothing is written before something was read."""
+    listings: dict[object, Any] = field(default_factory=dict)
+    """What :func:`~.listings.read_decoded` has read last."""
 
 
 class Etcd:
@@ -424,15 +427,7 @@ class Etcd:
 
     async def txn(self, compares: Sequence[Json], success: Sequence[Json]) -> e.TxnResult:
         body: Json = {"compare": list(compares), "success": list(success)}
-        answer = await self._call("/v3/kv/txn", body)
-        ranges: list[tuple[e.KV, ...]] = []
-        deleted = 0
-        for response in answer.get("responses", ()):
-            if "response_range" in response:
-                ranges.append(tuple(map(e.kv_of, response["response_range"].get("kvs", ()))))
-            deleted += int(response.get("response_delete_range", {}).get("deleted", 0))
-        revision = int(answer["header"]["revision"])
-        return e.TxnResult(bool(answer.get("succeeded", False)), revision, tuple(ranges), deleted)
+        return e.txn_result_of(await self._call("/v3/kv/txn", body))
 
     async def lease_grant(self, ttl: int) -> int:
         answer = await self._call("/v3/lease/grant", {"TTL": str(ttl)}, linearizable=False)

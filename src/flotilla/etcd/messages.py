@@ -82,6 +82,8 @@ class TxnResult:
     ranges: tuple[tuple[KV, ...], ...]
     deleted: int
     """Keys removed by all delete operations together."""
+    counts: tuple[int, ...] = ()
+    """How many keys each of the ranges has, with those that a filter has left out."""
 
 
 @dataclass(frozen=True)
@@ -165,6 +167,19 @@ def kv_of(raw: Json) -> KV:
         create=int(raw.get("create_revision", 0)),
         mod=int(raw.get("mod_revision", 0)),
         lease=int(raw.get("lease", 0)),
+    )
+
+
+def txn_result_of(answer: Json) -> TxnResult:
+    """The answer to a transaction as the gateway gives it."""
+    responses = answer.get("responses", ())
+    ranges = [one["response_range"] for one in responses if "response_range" in one]
+    return TxnResult(
+        bool(answer.get("succeeded", False)),
+        int(answer["header"]["revision"]),
+        tuple(tuple(map(kv_of, one.get("kvs", ()))) for one in ranges),
+        sum(int(one.get("response_delete_range", {}).get("deleted", 0)) for one in responses),
+        tuple(int(one.get("count", 0)) for one in ranges),
     )
 
 

@@ -36,9 +36,11 @@ def _list_stored(state: ClusterState) -> Iterator[_Owned]:
     units: dict[str, list[StoredUnit]] = {name: [] for name in state.other_networks}
     for unit in state.other_units:
         units.setdefault(unit.application, []).append(unit)
-    recorded = {one.name for one in state.volumes}
+    recorded, owned = {one.name for one in state.volumes}, dict[str, set[str]]()
+    for volume in state.volumes:
+        owned.setdefault(volume.application, set()).add(volume.name)
     for name, own in units.items():
-        volumes = {one.name for one in state.volumes if name and own and one.application == name}
+        volumes = owned.get(name, set()) if name and own else set()
         # the volumes of global services have no records, nor those of replicas that have not run yet
         volumes |= _list_mounted(own).keys() - recorded
         yield _Owned(name, own, state.networks.get(name, NO_NETWORK).routes, volumes)
@@ -127,3 +129,12 @@ def find_conflicts(release: Release, state: ClusterState, pending: Pending) -> t
         for one in _compare(state, release, volumes, other):
             found.setdefault(one, replace(one, text=one.text + why))
     return tuple(found.values())
+
+
+def is_free(release: Release, state: ClusterState, pending: Pending) -> bool:
+    """Return whether no other application has anything of a release that was planned earlier, nor its addresses."""
+    state = reserve_networks(state, pending)
+    taken = {service.number for network in state.other_networks.values() for service in network.services}
+    return taken.isdisjoint(one.number for one in release.network.services) and not find_conflicts(
+        release, state, pending
+    )

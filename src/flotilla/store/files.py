@@ -84,6 +84,11 @@ def _list_versions(release: bytes) -> list[str]:
         return []
 
 
+def _list_named_files(kv: e.KV) -> tuple[str, ...]:
+    """Return the files and groups that a unit, an assignment or a release names."""
+    return tuple(references(kv.value.decode("utf-8", "replace")).union(_list_versions(kv.value)))
+
+
 def name_secrets_file(application: str) -> str:
     """Return the name of the file with an application's secrets. No service has a capital."""
     return f"{application}/Secrets"
@@ -307,16 +312,12 @@ class FileStore:
         return gone
 
     async def _find_unused(self, names: Sequence[str], alone: bool) -> tuple[list[str], int]:
-        """Return those of some names that no unit or release has, and the revision at which the releases were read."""
+        """Return those of some names that no unit or release has, and the revision at which those were read."""
         if not names:
             return [], 0
-        used, revision = set[str](), 0
-        for kind in ("unit", "assign", "release"):
-            listing = await self.etcd.prefix(self.keys.all(kind))
-            revision = listing.revision
-            for kv in listing.kvs:
-                used |= references(kv.value.decode("utf-8", "replace"))
-                used.update(_list_versions(kv.value) if kind == "release" else ())
+        prefixes = [self.keys.all(kind) for kind in ("unit", "assign", "release")]
+        named, revision = await e.read_decoded(self.etcd, prefixes, _list_named_files)
+        used = set[str]().union(*named)
         unused = [name for name in names if name not in used and (alone or f"{name.partition('/')[0]}/" not in used)]
         return unused, revision
 

@@ -92,6 +92,11 @@ class Unit:
         """The name of the application that it belongs to, or ""."""
         return self.mark("Group")
 
+    @cached_property
+    def service(self) -> str:
+        """The name of the application's service that it belongs to, or ""."""
+        return self.mark("Service")
+
     def mark(self, name: str) -> str:
         """Return a value of the section that deployments write, or ""."""
         return next((one.value for one in self.options if one.name == name and one.section == SECTION), "")

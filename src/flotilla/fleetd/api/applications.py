@@ -156,7 +156,7 @@ class Applications:
         self._files = files
         self._large_request = asyncio.Lock()
 
-    @property
+    @cached_property
     def store(self) -> ReleaseStore:
         if self._files is None:
             raise ApiError(503, "this fleetd keeps no applications")
@@ -334,7 +334,7 @@ class Applications:
 
     async def list_images(self, _request: web.Request) -> web.Response:
         """Names and ids of the images of all stored releases, which machines must keep."""
-        pins = [pin for release in await self.store.releases() for pin in release.images]
+        pins = await self.store.list_pins()
         names = {name for pin in pins for name in (pin.reference, kept_name(pin.pinned), *pin.ids)}
         return json_answer({"images": sorted(names - {""})})
 

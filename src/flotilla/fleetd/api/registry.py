@@ -22,7 +22,7 @@ from ...store.model import JobState, Machine, RecordError, Target, Unit, UnitSta
 from ..cluster.remote_exec import Answer, Request, ask_machine, execute
 from ..data.volume_store import VolumeStore
 from ..leader.rebalance import Move, rebalance
-from ..leader.records import KEEPING_DRAIN, MOVING_DRAIN, ClusterRecords
+from ..leader.records import KEEPING_DRAIN, MOVING_DRAIN, ClusterRecords, read_records
 from ..streams.peers import Peers
 from ..streams.unit_journal import read_journal
 
@@ -109,14 +109,7 @@ class Registry:
         if unit:
             states = await self._states_on([machine] if machine else [m.id for m in await self.machines()], unit)
         else:
-            prefixes = (self.keys.assign(machine), self.keys.state(machine))
-            # assignments first: a machine reports an update before it begins, and only while that is assigned
-            kvs = [
-                kv
-                for prefix in (prefixes if machine else map(self.keys.all, ("assign", "state")))
-                for kv in (await self.etcd.prefix(prefix)).kvs
-            ]
-            states = _list_states(ClusterRecords(self.keys, kvs))
+            states = [one for one in _list_states(await self._read("assign", "state")) if machine in ("", one.machine)]
         return sorted(states, key=lambda state: (state.name, state.machine))
 
     async def _states_on(self, machines: Sequence[str], unit: str) -> list[UnitState]:
@@ -242,8 +235,7 @@ class Registry:
 
     async def _read(self, *kinds: str) -> ClusterRecords:
         """All keys of these kinds, read at one revision."""
-        prefixes = map(self.keys.all, kinds)
-        return self._records(await self.etcd.txn([], [e.op_get(prefix, e.prefix_end(prefix)) for prefix in prefixes]))
+        return await read_records(self.etcd, self.keys, kinds)
 
     def _records(self, result: e.TxnResult) -> ClusterRecords:
         return ClusterRecords(self.keys, (kv for kvs in result.ranges for kv in kvs))

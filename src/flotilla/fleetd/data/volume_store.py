@@ -40,7 +40,7 @@ from ...store.keys import Keys
 from ...store.model import encode_record
 from ..leader.conflicts import Activity, awaits_backup, judge, judge_move
 from ..leader.promises import explain_silence, list_promisers
-from ..leader.records import ClusterRecords
+from ..leader.records import ClusterRecords, read_records
 from . import inventory
 from .log_records import get_log
 from .status import Statuses
@@ -167,9 +167,7 @@ class VolumeStore:
 
     async def read_records(self, kinds: Sequence[str] = _KINDS) -> ClusterRecords:
         """Return the records that concern data, or those of some kinds."""
-        prefixes = [*map(self._keys.all, kinds), self._keys.notices]
-        result = await self._etcd.txn([], [e.op_get(prefix, e.prefix_end(prefix)) for prefix in prefixes])
-        return ClusterRecords(self._keys, (kv for kvs in result.ranges for kv in kvs))
+        return await read_records(self._etcd, self._keys, kinds)
 
     async def statuses(self) -> list[VolumeStatus]:
         """Return all data as they were last reported."""

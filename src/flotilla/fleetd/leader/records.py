@@ -8,7 +8,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from ... import etcd as e
 from ...messages.commit_logs import CommitLog
@@ -43,6 +43,15 @@ log = logging.getLogger(__name__)
 #: The records of an operator's drain: one that keeps volumes on the machine, as for a reboot, and one that moves them.
 KEEPING_DRAIN, MOVING_DRAIN = "{}", '{"volumes":"move"}'
 _PLAIN_RECORDS: Mapping[str, type] = {"promisers": Promisers, "job": JobRecord, "commits": CommitLog}
+
+
+class Entry(NamedTuple):
+    """A key with its place in :class:`ClusterRecords`. Its ``record`` is None if it is damaged."""
+
+    kv: e.KV
+    kind: str
+    place: object
+    record: object
 
 
 class ClusterRecords:
@@ -124,23 +133,33 @@ class ClusterRecords:
             return False
         self.mods[key] = change.revision
         self.broken.discard(key)
-        kind, machine, name = self.keys.split(key)
-        records = self._maps.get(kind, {})
-        index = (machine, name) if kind in OF_MACHINES else machine or name
         if kv is None:
+            kind, machine, name = self.keys.split(key)
             self.creates.pop(key, None)
-            records.pop(index, None)
-            return True
-        self.creates[key] = kv.create
-        if kind == "notices":
-            self.etcd_members = decode_etcd_members(key, kv.value)
-        try:
-            records[index] = _decode(kind, machine, name, kv)
-        except RecordError as exc:
-            log.error("%s: affected units are left alone", exc)
-            records.pop(index, None)
-            self.broken.add(key)
+            self._maps.get(kind, {}).pop(_make_index(kind, machine, name), None)
+        else:
+            self._enter(_Decoder(self.keys)(kv))
         return True
+
+    def _enter(self, entry: Entry) -> None:
+        kv, kind, index, record = entry
+        self.creates[kv.key] = kv.create
+        if kind == "notices":
+            self.etcd_members = decode_etcd_members(kv.key, kv.value)
+        if record is None:
+            self._maps.get(kind, {}).pop(index, None)
+            self.broken.add(kv.key)
+        elif kind in self._maps:
+            self._maps[kind][index] = record
+
+    @classmethod
+    def of(cls, keys: Keys, entries: Iterable[Entry]) -> ClusterRecords:
+        """Return the records of entries that are decoded already."""
+        records = cls(keys)
+        for entry in entries:
+            records.mods[entry.kv.key] = entry.kv.mod
+            records._enter(entry)
+        return records
 
     def mod(self, key: str) -> int:
         """The revision for a compare: 0 when the key does not exist now."""
@@ -218,6 +237,35 @@ class ClusterRecords:
         """Return the units that operations have stopped. Those of a broken restore wait for the next one."""
         operations = (one for own in self.protections.values() for one in (own.operation, own.ended.get(RESTORE)))
         return frozenset(name for one in operations if one for name in one.stopped)
+
+
+def _make_index(kind: str, machine: str, name: str) -> object:
+    return (machine, name) if kind in OF_MACHINES else machine or name
+
+
+class _Decoder(NamedTuple):
+    """Makes entries. Those of the same keys are equal, so all readers share what they have decoded."""
+
+    keys: Keys
+
+    def __call__(self, kv: e.KV) -> Entry:
+        kind, machine, name = self.keys.split(kv.key)
+        try:
+            record = _decode(kind, machine, name, kv)
+        except RecordError as exc:
+            log.error("%s: affected units are left alone", exc)
+            record = None
+        return Entry(kv, kind, _make_index(kind, machine, name), record)
+
+
+async def read_entries(client: e.Etcd, keys: Keys, kinds: Iterable[str]) -> tuple[list[Entry], int]:
+    """Return all keys of these kinds and the notices, and the revision at which they were read."""
+    return await e.read_decoded(client, [*map(keys.all, kinds), keys.notices], _Decoder(keys))
+
+
+async def read_records(client: e.Etcd, keys: Keys, kinds: Iterable[str]) -> ClusterRecords:
+    """Return the records of these kinds and the notices, at one revision."""
+    return ClusterRecords.of(keys, (await read_entries(client, keys, kinds))[0])
 
 
 def _decode(kind: str, machine: str, name: str, kv: e.KV) -> object:

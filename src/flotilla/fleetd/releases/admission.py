@@ -23,12 +23,22 @@ from ...messages.image_names import find_builder, format_kept_name, is_kept_name
 from ...messages.machine_calls import InspectImages, ListOutdatedUnits, ListResources
 from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.protection import RestorePlan
-from ...messages.releases import ACTIVE, DEPLOYED, FAILED, Application, Clone, ClusterState, ImagePin, ReleaseStatus
+from ...messages.releases import (
+    ACTIVE,
+    DEPLOYED,
+    FAILED,
+    Application,
+    Clone,
+    ClusterState,
+    ImagePin,
+    Release,
+    ReleaseStatus,
+)
 from ...messages.times import time_text
-from ...plan import backups, clones, partial, planner, rollback, schedules, secrets, steps
+from ...plan import backups, clones, ownership, partial, planner, rollback, schedules, secrets, steps
 from ...plan.access.authorization import Permit, require_grants
 from ...plan.access.needs import Need
-from ...plan.errors import PlanError
+from ...plan.errors import DeniedError, PlanError
 from ...plan.release import Known, ReleasePlan, list_served_certificates
 from ...plan.render.files import ClusterFile, files_of, list_pieces
 from ...plan.replica_data import SharedFiles
@@ -49,7 +59,7 @@ from .store import ClusterView, ConflictError, MixedVersionsError, ReleaseStore
 
 #: Seconds for which the machines' reports for a plan also serve the release that follows it.
 REPORT_SECONDS = 10.0
-#: How often a release is planned, while those of other applications are stored before it.
+#: How often a release is planned, while what it depends on keeps changing.
 ATTEMPTS = 20
 
 AskMachines = Callable[[MachineRequest], Awaitable[Sequence[MachineReport]]]
@@ -163,7 +173,7 @@ class Admission:
                 return view.state.application
             if history := await self._try_release(await _isolate(request, view), view, copy, rights):
                 return history
-        raise PlanError(f"other releases came first during {ATTEMPTS} attempts to store this one: deploy again")
+        raise PlanError(f"the cluster has changed during {ATTEMPTS} attempts to store this release: deploy again")
 
     async def _read_snapshot(self, name: str, request: ReleaseRequest) -> ClusterView:
         of_global_data = ("assign", "found") if request.deploy and request.deploy.clone else ()
@@ -209,9 +219,30 @@ class Admission:
         )
         wildcards = rights.access.list_wildcards(application.name)
         dropped = await self._find_dropped(request, plan, view.state)
+        recheck = functools.partial(self._recheck, prepared, plan.release, permit)
         return await self._store.add_release(
-            view, plan.release, status, plan.volumes, plan.clone, clearance.guards, wildcards, dropped
+            view, plan.release, status, plan.volumes, plan.clone, clearance.guards, wildcards, dropped, recheck
         )
+
+    async def _recheck(self, prepared: Prepared, release: Release, permit: Permit, revision: int) -> int:
+        """Return etcd's revision if others have taken nothing of a planned release since an earlier one, else 0."""
+        view, request = await self._store.read_snapshot(permit.state.application.name), prepared.request
+        permit, staying = replace(permit, state=view.state), [service.name for service in prepared.known.staying]
+        try:  # a name that was free may be another application's now
+            if request.deploy:
+                await asyncio.to_thread(permit.admit, request.deploy.deployment, request, staying)
+            elif request.roll_back or request.scale:
+                await asyncio.to_thread(permit.check_release, release)
+        except (DeniedError, PlanError):
+            return 0
+        pending = await self._read_pending(view, revision)
+        return view.revision if await asyncio.to_thread(ownership.is_free, release, view.state, pending) else 0
+
+    async def _read_pending(self, view: ClusterView, revision: int = 0) -> ownership.Pending:
+        """Return the releases that have not ended, of the other applications that have changed after a revision."""
+        others = (one for one in view.records.applications.values() if one.name != view.state.application.name)
+        active = [one for one in others if one.revision > revision and one.active]
+        return {one.name: [*(await self._store.read_releases(one, ACTIVE)).values()] for one in active}
 
     async def _find_dropped(self, request: ReleaseRequest, plan: ReleasePlan, state: ClusterState) -> list[int]:
         """Return the releases that leave the history to make room for the pieces of a new one."""
@@ -270,7 +301,7 @@ class Admission:
         kept = (replace(one, pinned=kept_name(one.pinned)) for one in pins)  # by which a machine finds a digest too
         if not (new := [one for one in kept if is_kept_name(one.pinned) and one.pinned not in had]):
             return
-        built = (one for release in await self._store.releases() for one in release.images if one.built_from)
+        built = (one for one in await self._store.list_pins() if one.built_from)
         theirs = {one.pinned.rpartition(":")[2] for one in built if find_builder(one.built_from) != name}
         for pin in (one for one in new if one.pinned.rpartition(":")[2] in theirs):
             is_own = find_builder(pin.built_from) == name
@@ -355,8 +386,7 @@ class Admission:
         return replace(known, source=source, copy=copy or choose_copy(records, source), is_copy_local=is_local)
 
     async def _read_known(self, prepared: Prepared, view: ClusterView) -> Known:
-        own, read = view.state.application, self._store.read_releases
-        others = [one for one in view.records.applications.values() if one.active and one.name != own.name]
+        own = view.state.application
         stored = [(file.name, *await self._put(file, dry_run=True)) for file in prepared.files]
         if deploy := prepared.request.deploy:
             stored += await pieces.find_versions(self._store.files, deploy.deployment, view.state.release.files)
@@ -364,7 +394,7 @@ class Admission:
             prepared.known,
             versions={name: versioned for name, versioned, _is_new in stored},
             new_files=tuple(name for name, _versioned, is_new in stored if is_new),
-            pending={one.name: [*(await read(one, ACTIVE)).values()] for one in others},
+            pending=await self._read_pending(view),
         )
         if own.current and own.current.state == FAILED:
             good = [status.number for status in own.releases if status.state == DEPLOYED]

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
+from typing import Any
 
 from ...common.network import Peer
 from ...common.unit import records as api_records
@@ -154,33 +155,42 @@ def _replica(state: UnitState, wanted_hash: str) -> Replica:
     )
 
 
+def _describe(records: ClusterRecords, unit: Unit, replicas: tuple[Replica, ...], **standing: Any) -> StoredUnit:
+    target, options = records.targets.get(unit.name), unit.options if unit.application else ()
+    return StoredUnit(
+        *(unit.name, unit.desired, options, unit.application, unit.service),
+        replicas=replicas,
+        last_machine=target.last_machine if target else "",
+        claims=unit.claims,
+        **standing,
+    )
+
+
 def stored_units(records: ClusterRecords, applications: Collection[str]) -> tuple[StoredUnit, ...]:
-    """Return all units of the cluster; those of these applications with how they are doing."""
-    owners = {name: unit.application for name, unit in records.units.items()}
-    seen = observe(records, {name for name, owner in owners.items() if owner in applications})
+    """Return the units of these applications by name, with how they are doing."""
+    seen = observe(records, {name for name, unit in records.units.items() if unit.application in applications})
     states: dict[str, list[api_records.UnitState]] = {}
     for state in seen.states:
         states.setdefault(state.name, []).append(state)
     units, pending = [], list_pending(records, *applications)
-    for name, unit in sorted(records.units.items()):
-        options = unit.options if owners[name] else ()
-        stored = StoredUnit(name, unit.desired, options, owners[name], unit.mark("Service"), claims=unit.claims)
-        stored = replace(stored, last_machine=records.targets.get(name, Target()).last_machine)
-        if name not in seen.units:  # whose plan may have to be beside it
-            target = records.targets.get(name, Target()).machine
-            stored = replace(stored, replicas=(Replica(target),) if target else ())
-        if record := seen.units.get(name):
-            own = states.get(name, [])
-            step = judge(Action(name, "none", unit.desired, unit.options, record), replace(seen, states=own))
-            stored = replace(
-                stored,
-                up=step.kind in (DONE, ENDED) and name not in pending,
-                unplaced=record.has_no_place,
-                reason=with_names(records, record.reason) if record.reason else "",
-                replicas=tuple(_replica(records.states[one.machine_id, name], record.hash) for one in own),
-            )
-        units.append(stored)
+    for name, record in sorted(seen.units.items()):
+        unit, own = records.units[name], states.get(name, [])
+        step = judge(Action(name, "none", unit.desired, unit.options, record), replace(seen, states=own))
+        replicas = tuple(_replica(records.states[one.machine_id, name], record.hash) for one in own)
+        is_up = step.kind in (DONE, ENDED) and name not in pending
+        reason = with_names(records, record.reason) if record.reason else ""
+        units.append(_describe(records, unit, replicas, up=is_up, unplaced=record.has_no_place, reason=reason))
     return tuple(units)
+
+
+def list_all_units(records: ClusterRecords, application: str) -> tuple[StoredUnit, ...]:
+    """Return all units by name. Those of other applications have only their machine, as a plan may have to be there."""
+    units = {unit.name: unit for unit in stored_units(records, {application})}
+    places = {machine: (Replica(machine),) for machine in {one.machine for one in records.targets.values()} if machine}
+    for name in records.units.keys() - units.keys():
+        target = records.targets.get(name)
+        units[name] = _describe(records, records.units[name], places.get(target.machine, ()) if target else ())
+    return tuple(units[name] for name in sorted(units))
 
 
 def count_units(units: Collection[StoredUnit]) -> tuple[int, int]:

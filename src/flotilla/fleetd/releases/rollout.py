@@ -419,8 +419,11 @@ class Phase:
     async def _store_network(self, network: ApplicationNetwork) -> None:
         key = self._store.keys.network(self._name)
         if network != self._network:
-            is_empty = network == ApplicationNetwork()
-            await self._guarded([e.op_delete(key) if is_empty else e.op_put(key, encode_record(network))])
+            text = "" if network == ApplicationNetwork() else encode_record(network)
+            # Each write has all machines compute their rules. That of a rollback also guards releases being stored.
+            stored = await self._store.etcd.get(key) if self._status.state == DEPLOYING else None
+            if not stored or stored.value != text.encode():
+                await self._guarded([e.op_put(key, text) if text else e.op_delete(key)])
             self._network = network
 
     async def _unserved_route(self) -> Failure | None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from typing import Any, cast
@@ -20,8 +20,10 @@ from ...messages.releases import (
     ApplicationSummary,
     Clone,
     ClusterState,
+    ImagePin,
     Release,
     ReleaseStatus,
+    StoredUnit,
     certificates_group,
 )
 from ...messages.volumes import Volume
@@ -30,7 +32,7 @@ from ...store.files import FileStore, is_versioned
 from ...store.model import decode_all, decode_record, encode_record
 from ..data.volume_store import merge_record, record_volumes
 from ..leader.notices import missed
-from ..leader.records import ClusterRecords
+from ..leader.records import ClusterRecords, read_entries, read_records
 from . import history, observe
 
 _KINDS = ("unit", "target", "state", "presence", "metadata", "drain", "application")
@@ -54,6 +56,10 @@ class ClusterView:
     revision: int
 
 
+def _decode_pins(kv: e.KV) -> Sequence[ImagePin]:
+    return decode_record(Release, kv.key, kv.value).images
+
+
 class ReleaseStore:
     """Reads and writes applications. Every call may raise ``EtcdError``, and ``RecordError`` for a damaged record."""
 
@@ -61,12 +67,8 @@ class ReleaseStore:
         self.files = files
         self.etcd = files.etcd
         self.keys = files.keys
-
-    async def _read(self, *more: str) -> tuple[list[e.KV], int]:
-        """Return the records of units, machines and applications and of more kinds, and etcd's revision."""
-        prefixes = [*map(self.keys.all, (*_KINDS, *more)), self.keys.notices]
-        result = await self.etcd.txn([], [e.op_get(prefix, e.prefix_end(prefix)) for prefix in prefixes])
-        return [kv for kvs in result.ranges for kv in kvs], result.revision
+        self._turn = asyncio.Lock()
+        """Releases are stored one by one, so that none is overtaken again and again."""
 
     async def application(self, name: str) -> Application:
         """Return the stored history of an application; it is empty, with revision 0, if there is none."""
@@ -82,6 +84,11 @@ class ReleaseStore:
         """Return all stored releases of an application, or without a name those of all applications."""
         listing = await self.etcd.prefix(self.keys.release(name) if name else self.keys.all("release"))
         return [decode_record(Release, kv.key, kv.value) for kv in listing.kvs]
+
+    async def list_pins(self) -> list[ImagePin]:
+        """Return the images of the stored releases of all applications."""
+        by_release, _revision = await e.read_decoded(self.etcd, [self.keys.all("release")], _decode_pins)
+        return [pin for pins in by_release for pin in pins]
 
     async def read_current(self, records: ClusterRecords, name: str) -> tuple[Application, Release]:
         """Return an application's history and its current release; empty ones if it has none."""
@@ -99,17 +106,18 @@ class ReleaseStore:
 
     async def read_snapshot(self, name: str, *more: str) -> ClusterView:
         """Return what a release of an application is planned on, with the records of more kinds."""
-        kvs, revision = await self._read("announce", "peer", "network", "volume", "snapshot", "protection", *more)
-        records = ClusterRecords(self.keys, kvs)
+        kinds = (*_KINDS, "announce", "peer", "network", "volume", "snapshot", "protection", *more)
+        entries, revision = await read_entries(self.etcd, self.keys, kinds)
+        records = ClusterRecords.of(self.keys, entries)
+        kvs = [entry.kv for entry in entries if entry.kind in ("peer", "network")]
         peers = decode_all(Peer, self.keys.peer(), kvs)
-        announce = self.keys.all("announce")
         expected = missed(records.places.get("", {}), records)
         state = ClusterState(
             *await self.read_current(records, name),
-            units=observe.stored_units(records, {name}),
+            units=observe.list_all_units(records, name),
             machines=observe.cluster_machines(records, peers),
             missing=tuple(sorted(place.partition("/")[0] for key, place in expected.items() if records.is_gone(key))),
-            announced=tuple(sorted({key.split("/")[-2] for key in records.creates if key.startswith(announce)})),
+            announced=tuple(sorted({one.kv.key.split("/")[-2] for one in entries if one.kind == "announce"})),
             networks=decode_all(ApplicationNetwork, self.keys.network(), kvs),
             volumes=tuple(records.volumes[key] for key in sorted(records.volumes)),
             hosts={key: records.host_name(key) for key in records.places.get("", {}) if records.is_gone(key)},
@@ -150,20 +158,21 @@ class ReleaseStore:
     async def read_records(self) -> ClusterRecords:
         """Return all that people are shown of the cluster."""
         kinds = ("assign", "member", "volume", "snapshot", "commits", "protection", "job", "cut", "found")
-        return ClusterRecords(self.keys, (await self._read(*kinds))[0])
+        return await read_records(self.etcd, self.keys, (*_KINDS, *kinds))
 
     async def read_networks(self) -> dict[str, ApplicationNetwork]:
         """Return the names and routes of each application."""
-        return decode_all(ApplicationNetwork, self.keys.network(), (await self.etcd.prefix(self.keys.network())).kvs)
+        entries, _revision = await read_entries(self.etcd, self.keys, ["network"])
+        return decode_all(ApplicationNetwork, self.keys.network(), (entry.kv for entry in entries))
 
     async def summaries(self) -> list[ApplicationSummary]:
         """Return all applications by name."""
-        records = ClusterRecords(self.keys, (await self._read("volume"))[0])
-        names = {*records.applications}
-        units = observe.stored_units(records, names)
+        records = await read_records(self.etcd, self.keys, (*_KINDS, "volume"))
+        units: dict[str, list[StoredUnit]] = {name: [] for name in sorted(records.applications)}
+        for unit in observe.stored_units(records, units):
+            units[unit.application].append(unit)
         summaries = []
-        for name in sorted(names):
-            own = [unit for unit in units if unit.application == name]
+        for name, own in units.items():
             if latest := (one := records.applications[name]).latest:
                 source = one.clone.source if one.clone else ""
                 summaries.append(ApplicationSummary(name, latest, *observe.count_units(own), source, one.expires))
@@ -205,17 +214,19 @@ class ReleaseStore:
         conditions: Sequence[e.Json] = (),
         wildcards: tuple[str, ...] = (),
         dropped: Collection[int] = (),
+        recheck: Callable[[int], Awaitable[int]] | None = None,
     ) -> Application | None:
         """Store a release for the leader to roll out, with the records of its volumes, and return the new history.
 
-        Returns None if the plan may no longer hold: since the snapshot any application has got a release, which may
-        own the same things, or this history or one of these records has changed, or one of the ``conditions``
-        is false. The releases ``dropped`` leave the history. Raises :class:`ConflictError`.
+        Returns None if the plan may no longer hold: this history or one of these records has changed, or one of the
+        ``conditions`` is false. The releases ``dropped`` leave the history. Raises :class:`ConflictError`.
+
+        :param recheck: is called with a revision after which another application has got a release, which may own the
+            same things. It returns a newer revision at which the plan holds, or 0
         """
         application, records, removed = view.state.application, view.records, view.state.removed
         if removed and not clone:  # a clone must not be rolled back to what was none
             application = replace(removed, revision=application.revision)
-        await self._check_files(release, is_rollback=bool(status.rollback_to))
         await record_volumes(self.etcd, self.keys, volumes[_VOLUMES_AT_ONCE:])
         release = history.with_inherited_watch(release, application, view.state.release)
         status = replace(status, ends_early=status.ends_early and not (release.replaced or release.takeover))
@@ -227,9 +238,7 @@ class ReleaseStore:
         external = tuple(sorted(described.external)) if described else new.external
         new = replace(new, clone=clone or new.clone, since=since, external=external, wildcards=wildcards)
         writes = self._release_writes(removed or application, new, release)
-        # A rollback removes its release, which no guard sees; it has written the network before.
-        guards = [e.if_unchanged_since(self.keys.all(kind), view.revision) for kind in ("release", "network")]
-        guards += conditions
+        guards = [*conditions]
         if removed:
             writes.append(e.op_delete(self.keys.removed(application.name)))
             guards.append(e.if_mod(self.keys.removed(application.name), removed.revision))
@@ -237,7 +246,17 @@ class ReleaseStore:
             key = self.keys.volume(*volume.key)
             writes.append(e.op_put(key, encode_record(merge_record(records.volumes.get(volume.key), volume))))
             guards.append(e.if_mod(key, records.mod(key)))
-        if stored := await self.write(new, writes, guards):
+        stored, revision, own = None, view.revision, e.if_mod(self.keys.application(new.name), new.revision)
+        async with self._turn:
+            while revision:
+                await self._check_files(release, is_rollback=bool(status.rollback_to))
+                # A rollback removes its release, which no guard sees; it has written the network before.
+                others = [e.if_unchanged_since(self.keys.all(kind), revision) for kind in ("release", "network")]
+                if stored := await self.write(new, writes, [*guards, *others]):
+                    break
+                is_overtaken = (await self.etcd.txn([own, *guards], [])).succeeded
+                revision = await recheck(revision) if recheck and is_overtaken else 0
+        if stored:
             await self.prune(application.name, certificates=bool(removed and clone))
         return stored
 
@@ -256,7 +275,7 @@ class ReleaseStore:
     async def _prune_jobs(self) -> None:
         """Remove the records of the jobs that are gone."""
         if records := (await self.etcd.prefix(self.keys.all("job"), keys_only=True)).kvs:
-            units = {kv.key for kv in (await self.etcd.prefix(self.keys.all("unit"), keys_only=True)).kvs}
+            units = (await read_records(self.etcd, self.keys, ["unit"])).creates
             gone = (kv.key for kv in records if self.keys.unit(self.keys.split(kv.key)[2]) not in units)
             await e.write(self.etcd, [*map(e.op_delete, gone)])
 
@@ -268,8 +287,8 @@ class ReleaseStore:
         for group in (name, certificates_group(name)) if certificates else (name,):
             await self.files.remove_unused(f"{group}/")
         await self._prune_jobs()
-        listing = await self.etcd.prefix(self.keys.all("metadata"), keys_only=True)
-        labels = {kv.key: self.keys.split(kv.key)[2] for kv in listing.kvs}
+        metadata = (await read_records(self.etcd, self.keys, ["metadata"])).metadata
+        labels = {self.keys.metadata(machine, label): label for machine, label in metadata}
         own = {key: label for key, label in labels.items() if label.rpartition(".")[0] == f"{BUILT}{name}"}
         if own:
             needed = {label for release in await self.releases(name) for label in release.labels}

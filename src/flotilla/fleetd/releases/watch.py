@@ -73,7 +73,7 @@ class Watch:
         """How often each replica has failed, without failing the release."""
 
     def _list_units(self) -> list[StoredUnit]:
-        return [unit for unit in stored_units(self._leader.records, {self._name}) if unit.application == self._name]
+        return list(stored_units(self._leader.records, {self._name}))
 
     # the network and the addresses
 
