@@ -224,6 +224,10 @@ bench-healing: venv base ## idle processor time beside 051072ef, Swarm with a si
 bench-files: venv ## what a project folder of 39 MB costs fleetd, etcd and another application
 	@PYTHONPATH=.collections $(BIN)/python tests/bench/bench_files.py
 
+.PHONY: bench-applications
+bench-applications: venv ## what a deployment and each command cost alone, ten times as large, and beside 200 applications
+	@PYTHONPATH=.collections $(BIN)/python tests/bench/bench_applications.py
+
 .PHONY: bench-volumes
 bench-volumes: venv base ## PostgreSQL with 1 GB under writes: what a standby costs, moves, clones and failovers
 	$(BIN)/pytest -s tests/bench/bench_volumes.py

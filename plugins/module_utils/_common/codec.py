@@ -33,6 +33,11 @@ def exact(kind: type[T]) -> type[T]:
     return kind
 
 
+@functools.cache
+def _list_fields(kind: t.Any) -> tuple[dataclasses.Field[t.Any], ...]:
+    return dataclasses.fields(kind)
+
+
 def _is_default(field: dataclasses.Field[t.Any], value: object) -> bool:
     if field.default_factory is dict:
         return value == {}
@@ -51,7 +56,7 @@ def encode(record: t.Any) -> dict[str, t.Any]:
         if value is None or isinstance(value, (str, int, float)):
             return value
         if dataclasses.is_dataclass(value):
-            pairs = ((field, getattr(value, field.name)) for field in dataclasses.fields(value))
+            pairs = ((field, getattr(value, field.name)) for field in _list_fields(t.cast("t.Any", type(value))))
             return {
                 field.name: shared.setdefault(inner, len(shared)) if field.metadata.get("shared") else convert(inner)
                 for field, inner in pairs
@@ -104,14 +109,20 @@ def without_none(kind: t.Any) -> t.Any:
     return arguments[0] if type(None) in arguments else kind
 
 
+@functools.cache
+def _take_apart(kind: t.Any) -> tuple[t.Any, t.Any, tuple[t.Any, ...], bool]:
+    """Return a type without ``| None``, the origin and the arguments of that, and whether it is a dataclass."""
+    plain = without_none(kind)
+    return plain, t.get_origin(plain), t.get_args(plain), dataclasses.is_dataclass(plain)
+
+
 def _decode(kind: t.Any, value: t.Any, shared: _SharedValues, path: str, is_exact: bool) -> t.Any:
     if type(value) is kind:  # pylint: disable=unidiomatic-typecheck
         return value
     if kind is object or (value is None and without_none(kind) is not kind):
         return value
-    kind = without_none(kind)
-    origin, arguments = t.get_origin(kind), t.get_args(kind)
-    if dataclasses.is_dataclass(kind) and isinstance(value, dict):
+    kind, origin, arguments, is_record = _take_apart(kind)
+    if is_record and isinstance(value, dict):
         return _record(kind, value, shared, path, is_exact)
     if origin in (tuple, Sequence) and isinstance(value, list):
         return tuple(_decode(arguments[0], inner, shared, path, is_exact) for inner in value)
@@ -132,17 +143,16 @@ def _decode(kind: t.Any, value: t.Any, shared: _SharedValues, path: str, is_exac
 
 def _record(kind: t.Any, data: dict[str, t.Any], shared: _SharedValues, path: str, is_exact: bool) -> t.Any:
     is_exact = is_exact or kind in _EXACT
-    known = {_SHARED_VALUES, *(field.name for field in dataclasses.fields(kind))}
-    if is_exact and (unknown := data.keys() - known):
+    types = annotations_of(kind)
+    if is_exact and (unknown := data.keys() - {_SHARED_VALUES, *(field.name for field in _list_fields(kind))}):
         raise UnknownKeyError(f"{path}.{min(unknown)}")
     values = {}
-    for field in dataclasses.fields(kind):
-        name = f"{path}.{field.name}"
+    for field in _list_fields(kind):
         if field.name not in data:
             if field.default is field.default_factory is dataclasses.MISSING:
-                raise ValueError(f"{name} is missing")
+                raise ValueError(f"{path}.{field.name} is missing")
             continue
-        of_type, value = annotations_of(kind)[field.name], data[field.name]
+        of_type, value, name = types[field.name], data[field.name], f"{path}.{field.name}"
         if field.metadata.get("shared"):
             values[field.name] = shared.decode(of_type, value, name, is_exact)
         else:

@@ -79,7 +79,9 @@ def judge(services: Sequence[Service], state: ClusterState) -> tuple[list[str], 
     fenced = [one.name for one in services if one.standby_seconds]
     shared = {
         (name, unit.application or unit.name)
-        for unit in state.other_units
+        for unit in (state.other_units if own else ())
+        # to read what all units of the cluster ask for would take longer than the rest of the plan
+        if any(one.name == "StandbySec" or (fenced and one.name == "Data") for one in unit.options)
         if (needs := requirements(unit.name, unit.options)).standby or fenced
         for name in own.intersection(needs.data)
     }

@@ -241,6 +241,11 @@ class Assignment:
         return unit_hash(own_options(self.name, self.options))
 
     @cached_property
+    def needs(self) -> Requirements:
+        """What this copy asks of a machine."""
+        return requirements(self.name, self.options)
+
+    @cached_property
     def digest(self) -> str:
         """That of the file which the machine writes."""
         return digest_of(serialize(self.options))

@@ -3,10 +3,12 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Which replicas get connections, whom a service may reach, and what its names stand for."""
 
+import random
 from dataclasses import replace
 
 import pytest
 from network_views import API, APPLICATIONS, BLOG, DB, PEERS, WEB, replica, view
+from support.seed import SEED
 
 from flotilla.common.network import (
     JOINING,
@@ -17,6 +19,7 @@ from flotilla.common.network import (
     Endpoint,
     NetworkService,
     Route,
+    names_for,
 )
 from flotilla.supervisor.network import names
 from flotilla.supervisor.network.silence import list_watched
@@ -118,3 +121,20 @@ def test_the_names_of_a_service_resolve_to_the_addresses_that_it_calls_from() ->
     assert resolve("api", API, is_single=True) == resolve("api-1", API, is_single=True) == ["10.67.1.1"]
     assert resolve("api", API, SECOND, dnsrr=True) == [API.address, SECOND.address]
     assert resolve("api-1", API, SECOND) == [API.address]
+
+
+def test_the_names_among_neighbours_are_those_among_all_applications() -> None:
+    chance, names = random.Random(SEED), [f"s{number}" for number in range(12)]
+    for _round in range(50):
+        services = [
+            NetworkService(
+                name,
+                256 + number,
+                {network: (chance.choice(("db", *names)),) for network in chance.sample("uvwxyz", chance.randrange(3))},
+                uses={"far": chance.choice(names)} if chance.random() < 0.5 else {},
+            )
+            for number, name in enumerate(names)
+        ]
+        applications = {f"a{one}": ApplicationNetwork(tuple(services[one::6])) for one in chance.sample(range(6), 5)}
+        known = view(applications=applications)
+        assert [known.names(name) for name in names] == [names_for(name, applications) for name in names]

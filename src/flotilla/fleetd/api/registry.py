@@ -173,8 +173,8 @@ class Registry:
 
     async def rebalance_moves(self, most: int) -> tuple[Move, ...]:
         """At most ``most`` moves that would even out the machines; nothing is changed."""
-        listing = await e.read_around(self.etcd, self.keys.prefix, self.keys.file())
-        return rebalance(ClusterRecords(self.keys, listing.kvs).to_scheduler_input(), most)
+        kinds = ("unit", "target", "assign", "state", "presence", "metadata", "drain", "move", "volume")
+        return rebalance((await self._read(*kinds, "application", "protection")).to_scheduler_input(), most)
 
     async def request_moves(self, moves: Iterable[Move]) -> None:
         """Ask the leader to bring each unit to its machine."""

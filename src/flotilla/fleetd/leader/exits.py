@@ -82,7 +82,7 @@ def find_end(given: SchedulerInput, unit: Unit, machines: Iterable[str]) -> End:
     """
     if not is_replica(unit) or not (unit.desired == LAUNCHED or unit.name in given.paused):
         return ""
-    target = given.targets.get(unit.name, Target())
+    target = given.targets.get(unit.name) or Target()
     states, recorded = [], _read_end(unit, target)
     for key in ((machine, unit.name) for machine in machines):
         state, copy = given.states.get(key), given.assigns.get(key)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 from ... import etcd as e
@@ -243,7 +243,8 @@ def _make_index(kind: str, machine: str, name: str) -> object:
     return (machine, name) if kind in OF_MACHINES else machine or name
 
 
-class _Decoder(NamedTuple):
+@dataclass(frozen=True)
+class _Decoder:
     """Makes entries. Those of the same keys are equal, so all readers share what they have decoded."""
 
     keys: Keys

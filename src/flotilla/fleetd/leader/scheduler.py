@@ -15,7 +15,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from ...common.unit.claim import collision
-from ...common.unit.file import Requirements, requirements
+from ...common.unit.file import Requirements
 from ...common.unit.glob import glob_match
 from ...store.model import INACTIVE, Assignment, Target, Unit
 from .exits import End, find_end, is_replica, read_end_on, record_end, record_ends_on
@@ -102,7 +102,7 @@ class Planner(Placement):
         host, old = self.hosts.get(machine_id), self.given.assigns.get((machine_id, name))
         # A unit whose volumes are apart runs on as it was, unless it would do so without one that has gone elsewhere.
         is_apart = name in self.homes and self.homes[name].error
-        if old and is_apart and self.data.has_left(requirements(name, old.options).data, machine_id):
+        if old and is_apart and self.data.has_left(old.needs.data, machine_id):
             return set()
         # Nothing stays on a machine that is being drained, not even what will return to it, unless its data keep it.
         return set() if host is not None and host.machine.draining and name not in host.kept else {machine_id}
@@ -215,10 +215,10 @@ class Planner(Placement):
 
     def _leaves(self, name: str) -> str:
         """The machine that has yet to stop a unit that must not run twice, or was lost before it said so; or ""."""
-        known = self.given.targets.get(name, Target())
+        known = self.given.targets.get(name) or Target()
         machine_id = known.leaves
         copy = self.given.assigns.get((known.machine, name))
-        if copy is not None and requirements(name, copy.options).on_partition == "stop":
+        if copy is not None and copy.needs.on_partition == "stop":
             machine_id = known.machine
         if machine_id in self.hosts:
             return machine_id if (machine_id, name) in self.given.states else ""

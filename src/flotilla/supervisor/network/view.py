@@ -162,8 +162,26 @@ class View:
     def names(self, client: str) -> dict[str, list[NetworkService]]:
         """Map each name that a service resolves to the services behind it."""
         if client not in self._names:
-            self._names[client] = names_for(client, self.applications)
+            self._names[client] = names_for(client, self._list_neighbours(client))
         return self._names[client]
+
+    @cached_property
+    def _members(self) -> dict[tuple[str, str], list[str]]:
+        """The applications that have a "service" or are in a "network", by that word and its name."""
+        members: dict[tuple[str, str], list[str]] = {}
+        for application, network in self.applications.items():
+            for service in network.services:
+                for key in (("service", service.name), *(("network", name) for name in service.networks)):
+                    members.setdefault(key, []).append(application)
+        return members
+
+    def _list_neighbours(self, client: str) -> dict[str, ApplicationNetwork]:
+        """Return the applications in which a service may find a name, its own first."""
+        names = self._members.get(("service", client), [])[:1]
+        if asking := self.applications[names[0]].service(client) if names else None:
+            keys = (*(("network", one) for one in asking.networks), *(("service", one) for one in asking.uses.values()))
+            names += (application for key in keys for application in self._members.get(key, ()))
+        return {name: self.applications[name] for name in names}
 
     def reachable(self, client: str) -> set[str]:
         """Return the names of the services that a service may connect to."""
