@@ -5,7 +5,7 @@
 
 All decisions are those of ``fleetd/data/log_rule.py``, and a failover adds the log by ``postgres_wal.add_log``, to
 segments of 1 kB. Writes to etcd and calls to machines take any time, get lost, and outlive their leader. The fence of
-a machine that was taken for dead never comes.
+a machine that was taken for dead comes only if the rule waits for it.
 """
 
 import itertools
@@ -46,7 +46,7 @@ class Database:
     stream: int = 0
     acknowledged: int = 0
     is_running: bool = True
-    was_replaced_without_loss: bool = False
+    was_replaced: bool = False
 
 
 @dataclass
@@ -135,9 +135,22 @@ class History:
             raise RefusedError
         self.snapshots[content.name] = list(database.wal)
 
-    def promote(self, copy, is_required, result):
+    def stop_receivers(self, standby):
         for (machine, _number), log in self.logs.items():
-            log.is_running &= machine != copy.machine
+            log.is_running &= machine != standby
+
+    def resume(self, machine, database):
+        """Without etcd both ends of a broken stream connect again, unless the receiver was stopped."""
+        for (receiver, number), log in self.logs.items():
+            is_awaited = log.database is database and number == database.awaited
+            if is_awaited and self.may_resume(log) and not {machine, receiver} & self.paused:
+                database.stream, log.is_running = number, True
+
+    def may_resume(self, log):
+        return log.is_running
+
+    def promote(self, copy, is_required, result):
+        self.stop_receivers(copy.machine)
         shutil.rmtree(self.folder, ignore_errors=True)
         write_segments((data := self.folder / "data") / "pg_wal", 0, self.snapshots[copy.name], is_received=False)
         (data / "global").mkdir()
@@ -216,7 +229,7 @@ class History:
         def apply():
             old = self.databases[self.holder]
             write()
-            old.was_replaced_without_loss = is_lossless
+            old.was_replaced = True
             if (needed := old.acknowledged if is_lossless else self.promised) and wal[:needed] != old.wal[:needed]:
                 self.fail(f"{needed} commits were promised, and the new holder has {len(wal)}")
             self.lossless_failovers += is_lossless
@@ -231,6 +244,8 @@ class History:
             is_lossless, wal = rule.is_lossless(self.log, self.situation), []
             yield copy.machine, lambda: self.promote(copy, is_lossless, wal)
             if self.holder not in self.present:
+                if not rule.list_cut_off({"v": ["db"]}, ["v"] * is_lossless):
+                    database.is_running, database.stream = False, 0  # the fence
                 yield self.change_holder(copy.machine, wal, is_lossless and rule.is_lossless(self.log, self.situation))
         elif self.move:  # it has failed, or its machine is back
             yield self.write(move=None)
@@ -290,6 +305,8 @@ class History:
             if len(database.wal) - database.acknowledged < 8:
                 database.wal += [next(self.ids) for _ in range(self.dice.randrange(3))]
             database.heeded = database.awaited if self.dice.random() < 0.1 else database.heeded
+            if not database.stream and self.dice.random() < 0.1:
+                self.resume(machine, database)
             confirmed = 0
             for (receiver, number), log in self.logs.items():
                 if log.database is database and number == database.stream and receiver not in self.paused:
@@ -298,8 +315,8 @@ class History:
                     log.commits += new[: self.dice.choice([0, 0, 1, 20])]
                     confirmed = log.start + len(log.commits) if number == database.heeded else 0
             count = confirmed if database.heeded else len(database.wal)
-            if count > database.acknowledged and database.was_replaced_without_loss:
-                self.fail(f"{machine} acknowledges a commit after a failover without loss")
+            if count > database.acknowledged and database.was_replaced:
+                self.fail(f"{machine} acknowledges a commit beside its successor")
             database.acknowledged = max(count, database.acknowledged)
 
     def disturb(self):
@@ -324,8 +341,7 @@ class History:
         elif kind == "restart" or (kind == "reboot" and machine == self.holder):  # as by a release
             database.stream, database.heeded = 0, database.awaited
         elif kind == "reboot":
-            for (receiver, _number), log in self.logs.items():
-                log.is_running &= receiver != machine
+            self.stop_receivers(machine)
 
     def run(self):
         for _tick in range(600):
@@ -378,6 +394,19 @@ def go_on_with_any_snapshot(patch):
     patch.setattr(rule, "continues", lambda _log, copy: copy is not None)
 
 
+def skip_the_fence_without_a_synchronous_log(patch):
+    listing = rule.list_cut_off
+    patch.setattr(rule, "list_cut_off", lambda users, _lossless: listing(users, users))
+
+
+def leave_the_receiver_running(patch):
+    patch.setattr(History, "stop_receivers", lambda _self, _standby: None)
+
+
+def resume_a_receiver_that_was_stopped(patch):
+    patch.setattr(History, "may_resume", lambda _self, _log: True)
+
+
 @pytest.mark.parametrize(
     "breaking",
     [
@@ -387,6 +416,9 @@ def go_on_with_any_snapshot(patch):
         overlook_a_missing_segment,
         overwrite_a_snapshot_that_is_ahead,
         go_on_with_any_snapshot,
+        skip_the_fence_without_a_synchronous_log,
+        leave_the_receiver_running,
+        resume_a_receiver_that_was_stopped,
     ],
 )
 def test_a_broken_rule_loses_commits(breaking, tmp_path, monkeypatch):

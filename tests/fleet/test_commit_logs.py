@@ -4,15 +4,16 @@
 """The leader's work on commit logs, with real leaders and agents; machines only pretend to stream."""
 
 import asyncio
+import time
 from dataclasses import replace
 
 import pytest
 from release_cluster import SECONDS
-from support.wait import wait
+from support.wait import wait, wait_async
 
 from flotilla.fleetd.data.commit_logs import LONG_LOG
 from flotilla.fleetd.data.log_records import describe_situation, get_log
-from flotilla.fleetd.data.log_rule import Step, choose_step
+from flotilla.fleetd.data.log_rule import SHORT_GRACE, Step, choose_step, list_cut_off
 from flotilla.fleetd.data.users import Users
 from flotilla.fleetd.protection.restore_plan import choose_origin
 from flotilla.messages import data_calls as calls
@@ -124,6 +125,53 @@ def test_up_returns_with_the_promise_and_a_failover_keeps_it(database):
     assert "with every acknowledged commit" in database.status().volume.loss
     assert "with its standby copy of" in database.status("shop_more").volume.loss
     assert database.at_release == []
+
+
+GRACE = 10.0
+
+
+def deploy_with_uploads(database, is_silent, keys):
+    """Return a function that tells whether a service runs on another machine than the first."""
+    (database.shop.folder / "compose.yaml").write_text(
+        "name: shop\nservices: {db: {image: db, volumes: ['data:/data']}, web: {image: web, volumes: ['more:/more']}}\n"
+        f"volumes: {{data: , more: }}\nx-flotilla: {{db: {{standby: 1h, {keys}}}}}\n"
+    )
+    database.shop.ok("up", "--monitor=0")
+    for machine in database.cluster.machines:
+        machine.leader.grace = GRACE
+        machine.leader.is_silent = lambda _machine, seconds: asyncio.sleep(seconds * is_silent, is_silent)
+    database.is_silent = True
+    others = database.cluster.machines[1:]
+    return lambda name: any(f"shop-{name}@1.service" in machine.systemd.active for machine in others)
+
+
+@pytest.mark.parametrize(
+    ("is_silent", "keys", "grace"),
+    [(True, "", SHORT_GRACE), (False, "", GRACE), (True, "synchronous: false", GRACE)],
+)
+def test_only_a_database_that_can_commit_nothing_on_a_silent_machine_starts_early(database, is_silent, keys, grace):
+    runs_elsewhere, cluster = deploy_with_uploads(database, is_silent, keys), database.cluster
+
+    async def time_starts():
+        holder, *others = cluster.machines
+        await holder.die()
+        await wait_async(
+            "its loss",
+            SECONDS,
+            lambda: any(one.leader.leading and one.leader.records.is_gone(holder.id) for one in others),
+        )
+        lost, seconds = time.monotonic(), []
+        for name in ("db", "web"):
+            await wait_async(name, SECONDS, lambda name=name: runs_elsewhere(name))
+            seconds.append(time.monotonic() - lost)
+        return seconds
+
+    assert cluster.run(time_starts()) == [pytest.approx(grace, abs=0.5), pytest.approx(GRACE, abs=0.5)]
+
+
+def test_a_database_that_shares_a_volume_or_has_another_one_waits_for_the_fence():
+    users = {"alone": ["a"], "shared": ["b", "sidecar"], "data": ["c"], "dumps": ["c"], "uploads": ["web"]}
+    assert list_cut_off(users, ["alone", "shared", "data"]) == {"a"}
 
 
 def test_commits_go_on_only_after_etcd_has_the_end_and_a_failover_then_states_its_loss(database):

@@ -43,6 +43,16 @@ def test_no_file_gives_the_defaults(tmp_path: Path) -> None:
     assert (config.machine_ttl, config.engine_ttl, warnings) == (5, 5, [])
 
 
+def test_a_grace_that_was_set_is_told_from_the_default() -> None:
+    default, given = build({})[0], build({"partition_grace": "10s"})[0]
+    assert (default.fence_grace, default.partition_grace, given.fence_grace, given.partition_grace) == (
+        10,
+        None,
+        10,
+        10,
+    )
+
+
 def test_leadership_never_outlives_a_machine() -> None:
     config, _warnings = build({"agent_ttl": "30s"})
     assert (config.machine_ttl, config.engine_ttl) == (30, 10)

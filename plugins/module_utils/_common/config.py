@@ -79,7 +79,8 @@ class Config:
     public_ip: str = ""
     metadata: Mapping[str, str] = field(default_factory=dict)
     agent_ttl: float = 5.0
-    partition_grace: float = 10.0
+    partition_grace: float | None = None
+    """If it is set, a database with a synchronous log waits as long as all other fenced units."""
     units_directory: str = f"{UNIT_FILES}/"
     state_directory: str = "/run/fleet/agent/"
     systemd_user: bool = False
@@ -106,6 +107,11 @@ class Config:
     def machine_ttl(self) -> int:
         """Time to live of the machine's lease, whole seconds, at least 2 (etcd gives no shorter lease anyway)."""
         return max(2, round(self.agent_ttl))
+
+    @property
+    def fence_grace(self) -> float:
+        """Seconds that a machine without a lease has to stop its fenced units."""
+        return 10.0 if self.partition_grace is None else self.partition_grace
 
     @property
     def engine_ttl(self) -> int:

@@ -194,11 +194,9 @@ class Daemon:
         )
         self._systemd_lost = asyncio.Event()
         units = Path(config.units_directory)
-        self.agent = Agent(self.machine.id, self.etcd, keys, self.systemd, units, state_files, config.partition_grace)
+        self.agent = Agent(self.machine.id, self.etcd, keys, self.systemd, units, state_files, config.fence_grace)
         leader_etcd = self._etcd_as(users.get("engine", Login()))
-        self.leader = LeaderLoop(
-            leader_etcd, keys, self.machine.id, config.engine_ttl, state_files, config.partition_grace
-        )
+        self.leader = LeaderLoop(leader_etcd, keys, self.machine.id, config.engine_ttl, state_files, config.fence_grace)
         self.cluster_guard = ClusterGuard(self.etcd, state_files, config.etcd_key_prefix, accepted=self.leader.hold)
         self.presence = Presence(
             self.etcd, keys, self.machine, config.machine_ttl, state_files, self.agent.on_lease, self.agent.mend
@@ -214,6 +212,7 @@ class Daemon:
         self.executor = Executor(self.etcd, keys, self.machine.id, self.agent.local.services)
         streams = StreamServer(self.agent.local.services)
         self.registry.peers = self.peers = Peers(self.registry.etcd, keys, self.machine.id, identity, streams.serve)
+        self.leader.is_silent = self.peers.is_silent if config.partition_grace is None else None
         # Without users site.yml removes no lost machine's records, and one with promisers would refuse every restore.
         ttl, certificate = config.machine_ttl, identity.certificate if users["machine"].name else ""
         self.holder = Holder(self.agent, state_files, certificate, ttl, self.peers.ask_promise)

@@ -90,7 +90,7 @@ def main(argv: Sequence[str] | None = None) -> int:
             log.warning("%s: %s", options.config, warning)
         if options.fence:
             state_files, result = StateFiles(Path(config.state_directory)), os.environ.get("SERVICE_RESULT", "")
-            fence_command.run(state_files, result, config.partition_grace, fence_command.make_command(options.config))
+            fence_command.run(state_files, result, config.fence_grace, fence_command.make_command(options.config))
         else:
             from . import daemon  # fencing must neither wait for its libraries nor fail with them
 

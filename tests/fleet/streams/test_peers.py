@@ -15,6 +15,7 @@ import pytest
 from support.etcd import EtcdProcess
 from support.wait import wait_async
 
+from flotilla.common.network import Peer
 from flotilla.etcd import Etcd, EtcdError, op_delete, op_put
 from flotilla.fleetd.cluster.remote_exec import Request
 from flotilla.fleetd.streams.peers import Contact, Identity, Peers
@@ -23,7 +24,7 @@ from flotilla.fleetd.streams.unit_journal import read_journal
 from flotilla.runtime.link import MachineCall
 from flotilla.runtime.tasks import cancel_and_wait
 from flotilla.store.keys import Keys
-from flotilla.store.model import Machine, encode_machine
+from flotilla.store.model import Machine, encode_machine, encode_record
 
 A, B = "a" * 32, "b" * 32
 
@@ -80,6 +81,19 @@ async def test_a_journal_comes_whole_and_writes_nothing_to_etcd(pair: Pair) -> N
     assert await pair.read() == ("zwölf\n" * 10**6, 0)
     assert not (await pair.etcd.prefix(pair.keys.all("ask"), keys_only=True)).kvs
     assert max(kv.mod for kv in (await pair.etcd.prefix(pair.keys.prefix)).kvs) <= revision
+
+
+async def test_a_machine_whose_kernel_answers_is_not_silent(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Peer, "gateway", "127.0.0.1")
+    await pair.etcd.txn([], [op_put(pair.keys.peer(B), encode_record(Peer("b", "10.0.1.0/24", "127.0.0.1", 1)))])
+    with socket.socket() as listener:
+        listener.bind(("127.0.0.1", 0))
+        pair.port = listener.getsockname()[1]
+        peers = pair.make(A)[0]
+        assert not await peers.is_silent(B, 5), "its fleetd does not run"
+        listener.listen(0)
+        assert not await peers.is_silent(B, 5), "its fleetd hangs"
+        assert await peers.is_silent(B, 0.2), "the full queue drops what arrives"
 
 
 async def test_only_a_present_machine_with_its_own_key_is_answered(pair: Pair) -> None:

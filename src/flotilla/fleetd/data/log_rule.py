@@ -13,6 +13,7 @@ While :func:`is_lossless` holds, every commit waits for the receiver, and a fail
    numbers only grow, so one that comes late frees no later log.
 4. Nothing ends a log while its machine is missing or a failover is under way. The failover stops the receiver before
    it reads the log, so whatever the old database still does, it acknowledges nothing more.
+5. So that database alone need not wait for its machine's fence (:func:`list_cut_off`). All other units do.
 
 Each write compares the log's record and those of the volumes, so one that is late or repeated changes nothing.
 """
@@ -25,6 +26,10 @@ from enum import Enum, auto
 
 from ...messages.commit_logs import BROKEN, NO_STANDBY, CommitLog, LogPhase
 from ...messages.volumes import MoveKind, StoredSnapshot
+
+#: Seconds after its lease and promises at which a database that is cut off starts elsewhere, if its machine has been
+#: silent for as long. It has had its stop signal by then; and a machine that is only slow answers, and keeps its data.
+SHORT_GRACE = 2.0
 
 
 class Step(Enum):
@@ -90,6 +95,16 @@ def continues(log: CommitLog, copy: StoredSnapshot | None) -> bool:
 def is_lossless(log: CommitLog, situation: Situation) -> bool:
     """Whether a failover would have every acknowledged commit of the log's volumes."""
     return log.phase is LogPhase.SYNCHRONOUS and situation.is_subject_of(log) and continues(log, situation.copy)
+
+
+def list_cut_off(users: Mapping[str, Collection[str]], lossless: Collection[str]) -> set[str]:
+    """Return the databases that can write nothing which counts, once their receivers are stopped.
+
+    :param users: the names of the units that mount each volume of an application
+    :param lossless: the volumes of which every commit waits for a receiver
+    """
+    others = {unit for volume, units in users.items() if volume not in lossless or len(units) > 1 for unit in units}
+    return {unit for units in users.values() for unit in units} - others
 
 
 def find_end(log: CommitLog, situation: Situation) -> str:

@@ -13,6 +13,7 @@ A failover is a move that takes the standby copy, and one within a machine bring
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import math
 import secrets
@@ -37,8 +38,9 @@ from ...messages.volume_calls import (
 from ...messages.volumes import Marker, MoveKind, MovePhase, MoveState, StoredSnapshot, Volume, covers, outermost
 from ..leader.conflicts import awaits_backup
 from .log_records import list_lossless
+from .log_rule import SHORT_GRACE, list_cut_off
 from .migrations import list_applied, list_undone
-from .reach import list_unaffected
+from .reach import list_unaffected, mounts
 from .users import Protected, Users
 from .volume_store import aborted, moved, write_records
 from .work import Worker, WorkError, generations, read_current
@@ -130,17 +132,22 @@ class Move:
         copy = self._worker.snapshot(self._target, own.application)
         if not copy.can_replace(own.volumes):
             raise WorkError("its standby copy has other volumes")
-        lossless = list_lossless(replace(own, copy=copy), Users(records), records)
+        lossless = list_lossless(replace(own, copy=copy), users := Users(records), records)
         key = records.keys.commit_log(own.application)
         log_revision = records.mod(key)
-        await self._do(self._target, replace(self._promotion(own), snapshot=copy.name, lossless=lossless))
+        promotion = self._do(self._target, replace(self._promotion(own), snapshot=copy.name, lossless=lossless))
+        _done, is_silent = await asyncio.gather(promotion, self._is_source_silent())
+        units = [users.units[name] for name in users.of(own.volumes)]
+        mounting = {one.name: [unit.name for unit in units if mounts(unit, [one.name])] for one in own.volumes}
+        early = list_cut_off(mounting, lossless) if is_silent else set()
         loss = (
             f"has started on {records.host_name(self._target)} with its standby copy of {time_text(copy.time)};"
             f" what it has written on {records.host_name(self._source)} since is kept there, as VOLUME.aside-*"
         )
         kept = f"has started on {records.host_name(self._target)} with every acknowledged commit"
         await self._watching(self._until_stopped())
-        await self._watching(self._worker.await_fence(self._source, [own.application]))
+        grace = SHORT_GRACE if early else math.inf
+        await self._watching(self._worker.await_fence(self._source, [own.application], grace))
         self._check_group()
         is_absent = [e.if_create(records.keys.presence(self._source), 0)] * self._is_failover
         logged = await self._list_logged_migrations(own, lossless) if lossless else {}
@@ -148,6 +155,8 @@ class Move:
         def take_over(group: list[Volume]) -> list[Volume]:
             # The leader is the record's only writer, and its writes compare the volumes' records, which this replaces.
             whole = lossless if self._leader.records.mod(key) == log_revision else ()
+            if early and not whole:
+                raise WorkError("its log has ended meanwhile")
             applied = {**copy.migrations, **logged} if whole else copy.migrations
             undone = list_undone(self._leader.records, own.application, applied)
             arrived = moved(group, time.time(), loss)
@@ -155,6 +164,13 @@ class Move:
             return [replace(one, undone=undone, loss=texts.get(one.name, loss)) for one in arrived]
 
         await self._write(take_over, remove=True, guards=is_absent)
+        self._leader.note_cut_off(self._source, early)
+
+    async def _is_source_silent(self) -> bool:
+        ask = self._leader.is_silent
+        with suppress(e.EtcdError):  # the fence then gets all of its time
+            return self._is_failover and ask is not None and await ask(self._source, SHORT_GRACE)
+        return False
 
     async def _list_logged_migrations(self, own: Protected, lossless: Sequence[str]) -> dict[str, str]:
         """Return the hash of each migration that has run, and of which the logs of these volumes have all."""

@@ -16,14 +16,16 @@ from ...spec.service import Service
 from ...store.model import Unit
 
 
+def mounts(unit: Unit, volumes: Collection[str]) -> bool:
+    """Whether a unit mounts one of these volumes, or may have it of another container."""
+    names = (*unit.claims.volumes, *unit.claims.read_volumes, *unit.data_if_written)
+    is_mounted = any(overlaps(expand(name, unit.name), volume) for name in names for volume in volumes)
+    return is_mounted or bool(unit.claims.volumes_from)
+
+
 def list_mounting(units: Iterable[Unit], volumes: Collection[str]) -> set[str]:
-    """Return the services of those units that mount one of these volumes, or may have it of another container."""
-
-    def mounts(unit: Unit) -> bool:
-        names = (*unit.claims.volumes, *unit.claims.read_volumes, *unit.data_if_written)
-        return any(overlaps(expand(name, unit.name), volume) for name in names for volume in volumes)
-
-    return {unit.mark("Service") for unit in units if unit.claims.volumes_from or mounts(unit)}
+    """Return the services of those units that :func:`mounts` holds for."""
+    return {unit.mark("Service") for unit in units if mounts(unit, volumes)}
 
 
 def add_dependants(deployment: Deployment, services: Iterable[str]) -> set[str]:

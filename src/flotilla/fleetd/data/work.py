@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
@@ -176,10 +177,13 @@ class Worker:
         if silence := explain_silence(records, machine, list_promisers(records, machine, applications=applications)):
             raise WorkError(silence)
 
-    async def await_fence(self, machine: str, applications: Collection[str]) -> None:
-        """Return when a machine is present, or has surely stopped the applications' units that must not run twice."""
-        leader = self.leader
-        while leader.records.is_gone(machine) and (seconds := leader.fenced_in(machine, applications)):
+    async def await_fence(self, machine: str, applications: Collection[str], grace: float = math.inf) -> None:
+        """Return when a machine is present, or has surely stopped the applications' units that must not run twice.
+
+        :param grace: the most seconds to wait after the end of its lease and its promises
+        """
+        leader, grace = self.leader, min(grace, self.leader.grace)
+        while leader.records.is_gone(machine) and (seconds := leader.fenced_in(machine, applications, grace)):
             self.require_promisers(machine, applications)
             await asyncio.sleep(min(seconds, RETRY_SECONDS))
 

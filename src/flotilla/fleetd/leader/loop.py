@@ -135,6 +135,10 @@ class LeaderLoop:
         self._lost: dict[str, float] = {}
         """When each machine was first seen to be missing, on the clock of leases."""
         self.promises = PromiseWaits(self._changed.set)
+        self.is_silent: Callable[[str, float], Awaitable[bool]] | None = None
+        """Tells whether a machine is silent for so many seconds. While it is None, every unit waits for the grace."""
+        self._cut_off: dict[str, set[str]] = {}
+        """By missing machine, its units that need not wait for its fence. The next leader lets them wait."""
         self._refused: dict[str, tuple[int, float]] = {}
         """Units of which etcd refused a record: the unit's revision then, and until when it is left alone."""
         self._limited = False
@@ -261,6 +265,7 @@ class LeaderLoop:
         self.leading = True
         # Whoever led before may have seen a machine go; this loop counts from now on, which is never too short.
         self._lost.clear()
+        self._cut_off.clear()
         self.promises.forget()
         self._refused.clear()
         self._changed.set()
@@ -298,6 +303,7 @@ class LeaderLoop:
             self._changed.set()
             if self.keys.split(change.key)[0] == "presence":
                 self.promises.forget(self.keys.split(change.key)[1])
+                self._cut_off.pop(self.keys.split(change.key)[1], None)
                 self._replan_now.set()
 
     def _matters(self, change: e.WatchEvent) -> bool:
@@ -372,7 +378,7 @@ class LeaderLoop:
         booted = [machine.booted for machine in self.records.presence.values()]
         for name, target in self.records.targets.items():
             machine = target.leaves or target.machine
-            if machine not in self._lost:
+            if machine not in self._lost or name in self._cut_off.get(machine, ()):
                 continue
             missing, is_fenced = moment - self._lost[machine], must_stop(self.records, name, target, machine)
             promisers = list_promisers(self.records, machine, units=[name]) if is_fenced else set()
@@ -392,18 +398,25 @@ class LeaderLoop:
             self._wake_in(soonest)
         return waiting
 
-    def fenced_in(self, machine: str, applications: Collection[str]) -> float:
+    def note_cut_off(self, machine: str, units: Collection[str]) -> None:
+        """Let databases start elsewhere at once, as they can commit nothing more on their missing machine."""
+        if units and self.records.is_gone(machine):
+            self._cut_off.setdefault(machine, set()).update(units)
+            self._changed.set()
+            self._replan_now.set()
+
+    def fenced_in(self, machine: str, applications: Collection[str], grace: float) -> float:
         """Seconds until a missing machine counts as dead and has stopped these applications' fenced units; 0: it has.
 
         Infinity while a promise not to take over may still be prolonged.
         """
         promisers = list_promisers(self.records, machine, applications=applications)
-        promised = self.promises.count_left(self.records, machine, promisers, self.grace)
+        promised = self.promises.count_left(self.records, machine, promisers, grace)
         moment = now()
         missing = moment - self._lost.setdefault(machine, moment)
         booted = [one.booted for one in self.records.presence.values()]
         waits = boot_wait(booted, time.time(), missing), return_wait(self._steady(moment), missing)
-        return max(0.0, self.grace - missing, promised, *waits)
+        return max(0.0, grace - missing, promised, *waits)
 
     def _takeover_limit(self, moment: float) -> int:
         """What :func:`takeover_limit` says of the machines that were lost lately."""

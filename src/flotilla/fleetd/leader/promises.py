@@ -73,24 +73,25 @@ class PromiseWaits:
         self.ask: Callable[[str, MachineRequest], Awaitable[MachineReport]] | None = None
         self._on_answer = on_answer
         self._stop_times: dict[tuple[str, Promiser], asyncio.Task[float]] = {}
+        """By when each holder has begun to stop."""
 
     def count_left(self, records: ClusterRecords, holder: str, promisers: Collection[Promiser], grace: float) -> float:
         """Return the seconds until a missing machine has stopped what it ran on promises; infinity while not known."""
         left = 0.0
         for promiser in promisers:
             if (task := self._stop_times.get((holder, promiser))) is None:
-                task = self._stop_times[holder, promiser] = asyncio.create_task(self._learn(records, promiser, grace))
+                task = self._stop_times[holder, promiser] = asyncio.create_task(self._learn(records, promiser))
                 task.add_done_callback(lambda _task: self._on_answer())
-            left = max(left, task.result() - now() if task.done() else math.inf)
+            left = max(left, task.result() + grace - now() if task.done() else math.inf)
         return left
 
-    async def _learn(self, records: ClusterRecords, promiser: Promiser, grace: float) -> float:
+    async def _learn(self, records: ClusterRecords, promiser: Promiser) -> float:
         while True:
             if self.ask and not records.is_gone(promiser.machine):
                 report = await self.ask(promiser.machine, MachineRequest.of(ReadPromise(promiser.application)))
                 if report.failure:
                     log.info("machine %s does not say what it has promised: %s", promiser.machine, report.failure)
-                elif (stop_time := rule.find_stop_time(report.get(ReadPromise), grace, now())) < math.inf:
+                elif (stop_time := rule.find_stop_time(report.get(ReadPromise), 0.0, now())) < math.inf:
                     return stop_time
             await asyncio.sleep(RETRY_SECONDS)
 

@@ -126,6 +126,20 @@ class Peers:
         except (e.EtcdError, RecordError) as error:
             raise OSError(str(error)) from None
 
+    async def is_silent(self, machine: str, seconds: float) -> bool:
+        """Whether not even a machine's kernel answers in the tunnels within so many seconds. Raises EtcdError."""
+        if not (kv := await self._etcd.get(self._keys.peer(machine))):
+            return False
+        try:
+            async with asyncio.timeout(seconds):
+                address = decode_record(Peer, kv.key, kv.value).gateway
+                (await asyncio.open_connection(address, self._port))[1].close()
+        except (ConnectionError, RecordError):
+            return False
+        except OSError:
+            return True
+        return False
+
     async def open(self, machine: str, call: MachineCall) -> Link:
         """Send a call to a machine, and return its stream once that has begun to answer. Raises OSError."""
         link = await (self._connect_here() if machine == self._machine else self._connect(machine))
