@@ -228,7 +228,11 @@ def format_extension_schema() -> str:
         "$schema": "http://json-schema.org/draft-07/schema#",
         "$comment": "Written by make docs.",
         "properties": {
-            extension.OURS: {"type": "object", "properties": own, "additionalProperties": build_schema(service)}
+            extension.OURS: {
+                "type": ["object", "null"],  # it may hold only comments
+                "properties": own,
+                "additionalProperties": build_schema(service),
+            }
         },
     }
     return json.dumps(schema, indent=1) + "\n"

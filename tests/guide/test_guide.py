@@ -38,6 +38,9 @@ RECOVERY = re.findall(r"(?m)^\$ (.*)", BLOCK.findall((ROOT / "docs/disaster-reco
 #: What docs/install.md and the test have put into the reader's home, and what a new computer gets in the same way.
 INSTALLED = ("venv", ".passwd", ".group", ".ansible", "collections")
 HOST, PASSWORD, SECONDS = "shop.example", "what the reader types", 600
+#: The reader's old database, as pg_dump prints it.
+OLD_VISITS = 41
+DUMP = "CREATE TABLE public.visits (n serial);\nCOPY public.visits (n) FROM stdin;\n" + "1\n" * OLD_VISITS + "\\.\n"
 #: The reader's own application, which counts its visitors in the database.
 SOURCES = {
     "Dockerfile": """FROM localhost/base:1
@@ -91,7 +94,7 @@ class Reader:
     user: User
     authority: pebble.Authority
     texts: dict[str, str]
-    visits: int = 0
+    visits: int = OLD_VISITS
     _shell: list[str] = field(default_factory=list)
 
     def visit(self, host: str) -> None:
@@ -107,7 +110,7 @@ class Reader:
 
     def _edit(self, name: str, block: str) -> None:
         path = self.user.home / name
-        content = merge(json.loads(path.read_text()) if path.exists() else {}, yaml.safe_load(block))
+        content = merge(yaml.safe_load(path.read_text()) if path.exists() else {}, yaml.safe_load(block))
         if "x-flotilla" in content:
             content["x-flotilla"]["web"]["acme"]["directory_url"] = self.authority.url
         self.user.write(path, json.dumps(content))
@@ -124,7 +127,7 @@ class Reader:
         if kind == "console":
             for line in re.findall(r"(?m)^\$ (.*)", block):
                 print(line, self._run("\n".join([*self._shell, line])), sep="\n")
-                self._shell += [line] * line.startswith(("cd ", "export "))
+                self._shell += [line] * line.startswith("cd ")
         elif match := re.match(r"# ~/(\S+)", block):
             self._edit(match[1], block)
         else:
@@ -150,15 +153,16 @@ class Reader:
 
 
 def prepare(lab: Lab, user: User) -> None:
-    """Give the reader an application, and a source of etcd."""
-    for name in ("shop", "cluster/group_vars"):
+    """Give the reader an application, the dump of its database, and a source of etcd."""
+    (user.home / "shop.sql").write_text(DUMP)
+    for name in ("shop", "shop/group_vars"):
         (user.home / name).mkdir(mode=0o700, parents=True)
     for name, text in SOURCES.items():
         (user.home / "shop" / name).write_text(text)
     of_etcd = {name: value for name, value in lab.variables.items() if name.startswith("etcd_")} or DISTRIBUTION_ETCD
     if archive := of_etcd.get("etcd_release_url"):  # its folder may be closed to the user
         of_etcd["etcd_release_url"] = shutil.copy(archive, user.home / "venv")
-    (user.home / "cluster/group_vars/all.json").write_text(json.dumps(of_etcd))
+    (user.home / "shop/group_vars/all.json").write_text(json.dumps(of_etcd))
     user.own(user.home)
 
 
@@ -196,21 +200,18 @@ def follow_guide(tmp_path: Path) -> Iterator[Reader]:
         prepare(lab, user)
         connect(lab, user, authority)
         texts = {f"192.0.2.1{number}": address for number, address in enumerate(lab.addresses, 1)}
-        texts |= {f"node-{number}": host for number, host in enumerate(lab.hosts, 1)}
         texts |= {"s3:https://storage.example/backups": backups.settings["target"]}
         texts |= dict.fromkeys(("https://chat.example", "https://monitor.example"), hooks)
-        # Debian's etcd, which stands in for the release, gets a notice after a while, and with any notice status fails
-        texts["$ flotilla status"] = (
-            "$ flotilla status || test \"$(flotilla status | grep ^- | cut -c-10)\" = '- etcd 3.4'"
-        )
         reader = Reader(lab, user, authority, texts)
-        has_image = False
+        has_image = has_route = False
         for kind, block in BLOCKS:
             if "flotilla up" in block and not has_image:
-                load_images(lab, lab.hosts[0])
+                for host in lab.hosts:
+                    load_images(lab, host)
                 has_image = True
             reader.follow(kind, block)
-            if "flotilla up" in block and "x-flotilla" in (user.home / "shop/compose.yaml").read_text():
+            has_route = has_route or "listen: [" in block
+            if "flotilla up" in block and has_route:
                 wait("a visit", 120, lambda: reader.visit(lab.hosts[0]) is None, pause=1)
 
         assert {path.split("/")[1] for path in requested} == {"hooks", "ping"}
@@ -245,7 +246,7 @@ def spend_a_night(reader: Reader) -> None:
         "systemctl is-active flotilla-etcd-snapshot.timer && systemctl start flotilla-etcd-snapshot.service"
     )
     assert unchanged(reader.run(RECOVERY[0]))
-    (copy,) = (reader.user.home / "cluster").rglob("*.snapshot")
+    (copy,) = (reader.user.home / "shop").rglob("*.snapshot")
     assert copy.stat().st_mode & 0o777 == 0o600
 
 
@@ -253,9 +254,8 @@ def lose_everything(reader: Reader, kept: Path) -> None:
     """Replace all machines, and all that the reader has on the computer but for what is in git."""
     lab, user = reader.lab, reader.user
     commit = "git init -q && git add -A && git -c user.name=Ada -c user.email=ada@shop.example commit -qm All"
-    for name in ("cluster", "shop"):
-        user.run("sh", "-ec", f"cd {name}; {commit}")
-        shutil.copytree(user.home / name / ".git", kept / name / ".git")
+    user.run("sh", "-ec", f"cd shop; {commit}")
+    shutil.copytree(user.home / "shop/.git", kept / ".git")
     lost, addresses = set(map(lab.machine_id, lab.hosts)), lab.addresses
     lab.down()
     for path in [*user.home.iterdir(), *user.home.glob(".ansible/*")]:
@@ -264,10 +264,9 @@ def lose_everything(reader: Reader, kept: Path) -> None:
     lab.up()
     assert (lost & set(map(lab.machine_id, lab.hosts)), lab.addresses) == (set(), addresses)
     connect(lab, user, reader.authority)
-    for name in ("cluster", "shop"):
-        user.own(shutil.copytree(kept / name, user.home / name))
-        user.run("git", "-C", name, "checkout", ".")
-    assert not list((user.home / "cluster").rglob("*.snapshot"))
+    user.own(shutil.copytree(kept, user.home / "shop"))
+    user.run("git", "-C", "shop", "checkout", ".")
+    assert not [path for name in ("*.snapshot", "fleetctl.conf") for path in (user.home / "shop").rglob(name)]
 
 
 def test_the_drill_three_commands_bring_it_back_after_a_total_loss(tmp_path: Path) -> None:

@@ -21,6 +21,12 @@ def locate_settings(pki_directory: str) -> str:
     return os.path.join(pki_directory, "fleetctl.conf")
 
 
+def is_found_from(folder: str, path: str) -> bool:
+    """Return whether the commands find the file at a path by themselves, when they are run in a folder."""
+    home, name = os.path.split(os.path.dirname(os.path.dirname(os.path.normpath(os.path.join(folder, path)))))
+    return name == ".pki" and os.path.join(folder, "").startswith(os.path.join(home, ""))
+
+
 def destination(host: str, port: t.Any) -> str:
     """A host as ``fleetctl --tunnel`` takes it."""
     if not port or int(port) == 22:

@@ -103,6 +103,7 @@ class Run:
     :ivar warnings: of the preflight, one sentence each
     :ivar client_settings: the file by which flotilla reaches the cluster from the controller; "" if there is none
     :ivar has_new_snapshot: whether a member has a daily snapshot that the controller is to fetch
+    :ivar is_cluster_found: whether flotilla finds ``client_settings`` from the folder of the run
     """
 
     outlines: dict[str, Outline]
@@ -114,6 +115,7 @@ class Run:
     warnings: list[str]
     client_settings: str
     has_new_snapshot: bool = False
+    is_cluster_found: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -229,6 +231,7 @@ def _next(run: Run, host: Host, cluster: Cluster, given: t.Sequence[str], change
     # a login whose sudo takes a password is not put into group fleet, so flotilla could not open the socket
     if run.client_settings and not any(machine.facts.get("sudo_password") for machine in machines):
         deploy = f"export FLEETCTL_CLUSTER={shlex.quote(run.client_settings)}; flotilla up -f compose.yaml"
+        deploy = "flotilla up" if run.is_cluster_found else deploy
     hints = [f"Deploy a compose file: {deploy}", status]
     if any(outline.lacks_alarms for outline in run.outlines.values()):
         return ["Nobody would be told of a failure: set fleet_notify_command or fleet_heartbeat_url.", *hints]
@@ -306,6 +309,7 @@ def plan_site(
         new_authorities=list(signing.get("made", ())),
         left_out=list(left_out),
         warnings=list(warnings),
+        is_cluster_found=fleetctl.is_found_from(here, settings),
         client_settings=settings if controller.exists(settings) else "",
         has_new_snapshot="etcd" not in left_out
         and etcd_daily.plan_etcd_daily(host, cluster, controller, here).name != "",

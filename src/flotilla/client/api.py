@@ -127,7 +127,8 @@ class Endpoint:
         elif isinstance(exc, FileNotFoundError):
             text = (
                 f"no fleetd here, as there is no socket {where}: start it "
-                "(systemctl start fleet.socket), or name a cluster with --cluster, or another machine with --tunnel"
+                "(systemctl start fleet.socket), or name a cluster with --cluster, or another machine with --tunnel. "
+                "In a folder from 'flotilla init', run site.yml first"
             )
         elif isinstance(exc, ConnectionRefusedError):
             text = f"nothing listens on {where}: is fleetd running (systemctl status fleet)?"

@@ -16,6 +16,7 @@ import time
 import typing as t
 
 from ..spec.deployment import Build
+from .cluster_keys import list_clusters
 
 #: The archive's two folders. A machine unpacks the second into its memory.
 FILES, SECRETS = "files", "secrets"
@@ -83,7 +84,7 @@ def _add_bytes(archive: tarfile.TarFile, name: str, content: bytes, moment: floa
 
 
 def _list_files(top: str, rules: t.Sequence[tuple[re.Pattern[str], bool]]) -> t.Iterator[str]:
-    """Yield the paths below a folder, without those that the rules ignore."""
+    """Yield the paths below a folder, without those that the rules ignore, and without a cluster's keys."""
     keeps_some = any(keep for _pattern, keep in rules)
 
     def fail(error: OSError) -> None:
@@ -93,6 +94,7 @@ def _list_files(top: str, rules: t.Sequence[tuple[re.Pattern[str], bool]]) -> t.
 
     for folder, folders, files in os.walk(top, onerror=fail):
         below = os.path.relpath(folder, top)
+        folders[:] = [name for name in folders if not list_clusters(os.path.join(folder, name))]
         names = {name: os.path.normpath(os.path.join(below, name)) for name in sorted([*folders, *files])}
         kept = {name: path for name, path in names.items() if not _is_ignored(path, rules)}
         yield from kept.values()

@@ -15,6 +15,8 @@ from .limits import read_file
 #: Names of a folder's files, each with those that add to it.
 NAMES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 _MORE = ("compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml")
+#: What flotilla adds to a folder's files, and docker compose does not read.
+OWN_FILE = "compose.flotilla.yaml"
 _SETTINGS = re.compile("COMPOSE_(PROJECT_NAME|FILE|ENV_FILES)")
 _KEY = re.compile(r"([\w.-]+):(?:\s|$)")
 _NAME = re.compile(r"""name: +(["']?)([a-z][a-z0-9_-]*)\1(?: +#.*)? *""")

@@ -11,6 +11,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 
 from ..spec.project_files import BYTES_MAX, DEPTH_MAX, ENTRIES_MAX, FILE, FOLDER, LINK, MODE_BITS, Entry, encode_content
+from .cluster_keys import list_clusters
 
 #: What docker makes for a path that is missing.
 NEW_FOLDER = Entry("", FOLDER, 0o755)
@@ -60,7 +61,10 @@ def describe_folder(path: str) -> Entry:
 
 
 def _add(tree: Tree, path: str, name: str, hidden: Collection[str], checkouts: Checkouts) -> None:
-    """Add what is at a path under this name, with all below it. Raises OSError, and ValueError beyond the limits."""
+    """Add what is at a path under this name, with all below it but a cluster's keys.
+
+    Raises OSError, and ValueError beyond the limits.
+    """
     found, content = os.lstat(path), b""
     kind = {stat.S_IFREG: FILE, stat.S_IFDIR: FOLDER, stat.S_IFLNK: LINK}.get(stat.S_IFMT(found.st_mode))
     if kind is None:
@@ -84,7 +88,8 @@ def _add(tree: Tree, path: str, name: str, hidden: Collection[str], checkouts: C
     entry = Entry(name, kind, found.st_mode & MODE_BITS, found.st_uid, found.st_gid, text)
     tree.entries.append(checkouts.translate(entry))
     for inner in sorted(os.listdir(path)) if kind == FOLDER and path not in hidden else ():
-        _add(tree, os.path.join(path, inner), os.path.join(name, inner), hidden, checkouts)
+        if not list_clusters(os.path.join(path, inner)):
+            _add(tree, os.path.join(path, inner), os.path.join(name, inner), hidden, checkouts)
 
 
 def _add_mount_points(tree: Tree, names: Collection[str]) -> None:

@@ -7,13 +7,31 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from typing import Any
 
 from ..compose.config import Config, Selection, read_config
+from ..compose.extension import OURS
 from ..compose.install import ComposeError
 from ..compose.program import files_of
-from ..compose.project_name import find_plain_name
+from ..compose.project_name import NAMES, OWN_FILE, find_plain_name
 from .errors import RefusedError
+
+
+def _merge(earlier: Any, later: Any) -> Any:
+    """Return a value with the keys of both; the later one counts more."""
+    if not (isinstance(earlier, dict) and isinstance(later, dict)):
+        return later
+    return earlier | {key: _merge(earlier.get(key), value) for key, value in later.items()}
+
+
+def _read_with_section(selection: Selection, secrets: Collection[str]) -> Config:
+    """Read files, with the x-flotilla of OWN_FILE added to that of the others: docker compose 2.26 keeps only one."""
+    config, (*others, last) = read_config(selection, secrets), selection.paths
+    if not others or os.path.basename(last) != OWN_FILE or len(config.source.values(OURS)) < 2:
+        return config
+    earlier = read_config(replace(selection, paths=others), secrets).model.get(OURS)
+    return replace(config, model={**config.model, OURS: _merge(earlier, config.model.get(OURS) or {})})
 
 
 @dataclass(frozen=True)
@@ -42,15 +60,31 @@ class Sources:
     env_files: Sequence[str] = ()
     is_command: bool = False
 
+    def _locate(self, path: str) -> str:
+        return os.path.abspath(os.path.join(self.folder, os.path.expanduser(path)))
+
+    @property
+    def own_file(self) -> str:
+        """The absolute path that OWN_FILE has for these compose files, of which there must be one."""
+        first = self._locate(self.compose[0])
+        return os.path.join(first if os.path.isdir(first) else os.path.dirname(first), OWN_FILE)
+
+    def _list_paths(self) -> list[str]:
+        """Return ``compose``, and OWN_FILE with a folder's usual file: naming that must not drop its standby."""
+        paths = [*map(self._locate, self.compose)]
+        is_usual = paths and (os.path.isdir(paths[0]) or os.path.basename(paths[0]) in NAMES)
+        is_added = is_usual and os.path.lexists(self.own_file) and self.own_file not in paths
+        return [*self.compose, self.own_file] if is_added else [*self.compose]
+
     @property
     def selection(self) -> Selection:
         variables = {key: str(value) for key, value in self.variables.items()}
-        return Selection(self.compose, self.folder, self.name, variables, self.env_files)
+        return Selection(self._list_paths(), self.folder, self.name, variables, self.env_files)
 
     def list_files(self) -> list[str]:
         """Return the absolute paths of the compose files, once they have been read."""
-        paths = (os.path.abspath(os.path.join(self.folder, os.path.expanduser(path))) for path in self.compose)
-        return [file for path in paths for file in files_of(path, self.selection.variables)]
+        selection = self.selection
+        return [file for path in selection.paths for file in files_of(self._locate(path), selection.variables)]
 
     def read_name(self) -> str:
         """Return the name of the application. Raises RefusedError."""
@@ -72,7 +106,7 @@ class Sources:
         :param secrets: the names of those that the cluster has for the application
         """
         try:
-            config = read_config(self.selection, secrets)
+            config = _read_with_section(self.selection, secrets)
         except ComposeError as error:
             raise RefusedError(error.args) from None
         # secrets are looked up by the name before the files can be read: under another one they would be missed

@@ -21,10 +21,13 @@ from ...messages.errors import CtlError, UsageError
 from .commands import COMMANDS, ENVIRONMENT, GLOBAL_FLAGS, NEUTRAL, find_command
 
 
-def complete_options(options: Options, environment: Mapping[str, str]) -> None:
+def complete_options(options: Options, environment: Mapping[str, str], connects: bool = True) -> None:
     """Values for flags that are not given: what the named cluster has, or else the environment.
 
     Not both: half of the way to one cluster and half of that to another would lead to neither, or to the wrong one.
+    If none of these names a way, and this is no machine of a cluster, the current folder's cluster is meant.
+
+    :param connects: whether the command needs a cluster
     """
     cluster = options.text("cluster") or environment.get(f"{ENVIRONMENT}CLUSTER", "")
     if cluster:
@@ -33,8 +36,13 @@ def complete_options(options: Options, environment: Mapping[str, str]) -> None:
         environment = settings(cluster)
     from_environment(options, GLOBAL_FLAGS, environment, ENVIRONMENT)
     # CI sets a secret that it lacks to an empty text
-    if environment.get(f"{ENVIRONMENT}ACCESS_KEY") == "" and not options.given & {"access-key", "endpoint", "tunnel"}:
+    has_way = options.given & {"access-key", "endpoint", "tunnel"}
+    if environment.get(f"{ENVIRONMENT}ACCESS_KEY") == "" and not has_way:
         raise UsageError(f"{ENVIRONMENT}ACCESS_KEY is empty: set it to a key from 'flotilla access add', or unset it")
+    if connects and not (cluster or has_way or os.path.exists(options.text("endpoint").removeprefix("unix://"))):
+        from .folder_cluster import find_settings
+
+        from_environment(options, GLOBAL_FLAGS, find_settings(), ENVIRONMENT)
 
 
 def read_words(argv: list[str]) -> tuple[str, Options, list[str]]:
@@ -50,7 +58,8 @@ def read_words(argv: list[str]) -> tuple[str, Options, list[str]]:
         options.default(flag)
     arguments = Parser(flags).parse(rest[1:], options, command.interspersed)
     # What gets a name is what stands there.
-    complete_options(options, {} if name == "cluster" else os.environ)
+    connects = name not in ("cluster", "completion", "help", "version") and not options.on("help")
+    complete_options(options, {} if name == "cluster" else os.environ, connects)
     return name, options, arguments
 
 

@@ -21,6 +21,7 @@ _SHOWN_FLAGS = ("cluster", "access-key", "tunnel", "endpoint")
 
 _EXAMPLES = """\
 examples:
+  flotilla init ADDRESS...        write the inventory of these machines, and a proposal for this folder's compose file
   flotilla up                     deploy the compose file of this folder
   flotilla ps                     where its replicas run
   flotilla logs -f web            what a service prints, from all machines
@@ -121,6 +122,10 @@ def _add_losses(parser: argparse.ArgumentParser) -> None:
         metavar="NAME",
         help="go on although this is lost, such as protection:backup; repeatable",
     )
+
+
+def _add_init(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("addresses", nargs="+", metavar="ADDRESS", help="[USER@]HOST[:PORT] for ssh; the user is root")
 
 
 def _add_up(parser: argparse.ArgumentParser) -> None:
@@ -437,6 +442,12 @@ class _Verb:
 
 
 _VERBS = (
+    _Verb(
+        "init 192.0.2.11 192.0.2.12 192.0.2.13",
+        "init",
+        "write what this folder lacks for a cluster: inventory, standby, ignore rules",
+        _add_init,
+    ),
     _Verb(
         "up -f compose.yaml",
         "releases",

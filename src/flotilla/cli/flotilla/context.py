@@ -61,7 +61,7 @@ class Context:
         for flag in CONNECTION_FLAGS:
             if flag.name in given:
                 options.put(flag.name, flag.read(given[flag.name], f"--{flag.name}"))
-        complete_options(options, os.environ)
+        complete_options(options, os.environ, connects=given.get("verb") not in ("init", "completion"))
         self.session = Session(options, is_of_flotilla=True)
         self.files: list[str] = [*given.get("files", ()), *given.get("more_files", ())]
         self._env_files: list[str] = [*given.get("env_file", ()), *given.get("more_env_file", ())]

@@ -6,7 +6,7 @@
 
 from __future__ import annotations
 
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.fleetctl import context, destination
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.fleetctl import context, destination, is_found_from
 
 
 def test_a_host_that_ssh_knows_by_itself():
@@ -35,3 +35,10 @@ def test_what_ansible_is_told_of_ssh():
 def test_ipv6_addresses():
     assert destination("fd00::1", 22) == "fd00::1"
     assert destination("fd00::1", 2222) == "[fd00::1]:2222"
+
+
+def test_it_is_found_from_the_inventorys_folder_and_below():
+    path = "/srv/shop/.pki/flotilla/fleetctl.conf"
+    assert [is_found_from(one, path) for one in ("/srv/shop", "/srv/shop/web", "/srv")] == [True, True, False]
+    assert is_found_from("/srv", ".pki/flotilla/fleetctl.conf")
+    assert not is_found_from("/srv", "/srv/keys/flotilla/fleetctl.conf")
