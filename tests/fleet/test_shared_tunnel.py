@@ -155,6 +155,14 @@ def test_the_host_is_asked_again_after_some_minutes(gate, monkeypatch):
         gate.ask()
 
 
+def test_a_login_that_does_not_reach_fleetd_is_not_kept(gate):
+    """As one from before the user has joined the group fleet."""
+    first = gate.ask()
+    (gate.folder / "api").rename(gate.folder / "away")
+    with gate.open() as session:
+        assert session.client.endpoint.via != first
+
+
 def test_a_silent_or_killed_ssh_is_replaced_and_its_files_go(gate, monkeypatch):
     first = gate.ask()
     (pid,) = gate.list_masters()

@@ -82,20 +82,25 @@ class Session:
         return self._client
 
     def _open(self) -> Client:
-        text = self.options.text
-        files = (text("ca-file"), text("cert-file"), text("key-file"))
-        endpoint = Endpoint(text("endpoint"), *files)
+        via = ""
         if any(self._gates):
             from .shared_tunnel import first_tunnel
             from .ssh import Ssh
 
-            self._tunnel = first_tunnel(Ssh.from_options(self.options), self._gates, endpoint)
+            self._tunnel = first_tunnel(Ssh.from_options(self.options), self._gates, self._make_endpoint)
             self.options.put("tunnel", self._tunnel.host)  # by which other machines are reached, too
-            endpoint = Endpoint(text("endpoint"), *files, self._tunnel.path)
+            via = self._tunnel.path
+        endpoint = self._make_endpoint(via)
+        return Client(endpoint, self.options.seconds("request-timeout"), self.options.on("debug"), self._warn)
+
+    def _make_endpoint(self, via: str) -> Endpoint:
+        """Return the endpoint behind a tunnel's socket, or for "" without one."""
+        text = self.options.text
+        endpoint = Endpoint(text("endpoint"), text("ca-file"), text("cert-file"), text("key-file"), via)
         if text("access-key"):
             endpoint = self._use_key(endpoint)
         endpoint.headers.update(self._headers)
-        return Client(endpoint, self.options.seconds("request-timeout"), self.options.on("debug"), self._warn)
+        return endpoint
 
     def _warn(self, text: str) -> None:
         if text not in self._warnings:

@@ -13,17 +13,21 @@ import hashlib
 import os
 import pwd
 import select
-import socket
 import subprocess
 import sys
 import time
-from collections.abc import Mapping, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, closing, suppress
+from http.client import HTTPException
 
+from ..common.unit.api import PREFIX
 from ..messages.errors import CtlError
 from .api import Endpoint, unix_socket
 from .private_folder import find_private_folder
 from .ssh import Ssh, Tunnel, explain_failure, is_listening, list_tunnel_words, split_destination
+
+#: Returns the endpoint behind the socket at a path.
+Reach = Callable[[str], Endpoint]
 
 #: Seconds for which ssh stays after its last use, and after which the host is asked again who may log in.
 IDLE_SECONDS, LOGIN_SECONDS = 120, 300
@@ -105,15 +109,6 @@ class SharedTunnel:
         self.host, self.path = host, os.path.join(folder, "socket")
         self._control = unix_socket(os.path.join(folder, "c"), ANSWER_SECONDS)
 
-    def require_answer(self) -> None:
-        """Return when the other end has answered, by closing a connection that says nothing. Raises OSError."""
-        with unix_socket(self.path, ANSWER_SECONDS) as probe:
-            probe.shutdown(socket.SHUT_WR)
-            while probe.recv(1024):
-                pass
-        if self.ended:
-            raise ConnectionResetError("ssh has ended")
-
     @property
     def ended(self) -> bool:
         try:
@@ -128,15 +123,18 @@ class SharedTunnel:
         self._control.close()
 
 
-def _reuse(host: str, link: str) -> SharedTunnel | None:
-    """Return the tunnel at a link, if it is young and answers."""
-    with suppress(OSError), ExitStack() as undo:  # a new login says what is wrong
+def _reuse(host: str, link: str, reach: Reach) -> SharedTunnel | None:
+    """Return the tunnel at a link, if it is young and fleetd answers through it.
+
+    Nothing less would do: a login from before the user has joined the group fleet is alive, and of no use.
+    """
+    with suppress(OSError, HTTPException), ExitStack() as undo:  # a new login says what is wrong
         age = time.time() - os.lstat(link).st_mtime
         undo.callback(os.unlink, link)  # its ssh is left to those who still use it, and ends by itself
         if 0 <= age < LOGIN_SECONDS:
-            tunnel = SharedTunnel(host, os.readlink(link))
-            undo.callback(tunnel.close)
-            tunnel.require_answer()
+            tunnel = undo.enter_context(closing(SharedTunnel(host, os.readlink(link))))
+            with closing(reach(tunnel.path).connection(ANSWER_SECONDS)) as connection:
+                connection.ask("GET", f"{PREFIX}/version")
             undo.pop_all()
             return tunnel
     return None
@@ -189,12 +187,12 @@ def _open(ssh: Ssh, host: str, endpoint: Endpoint, link: str | None) -> SharedTu
     return Tunnel(ssh, host, endpoint)
 
 
-def first_tunnel(ssh: Ssh, hosts: Sequence[str], endpoint: Endpoint) -> SharedTunnel | Tunnel:
+def first_tunnel(ssh: Ssh, hosts: Sequence[str], reach: Reach) -> SharedTunnel | Tunnel:
     """Return a tunnel that is open to any of the hosts, or else one to the first that answers. Raises CtlError."""
-    links = {}
+    endpoint, links = reach(""), {}
     for host in hosts:
         links[host] = link = _locate_link(ssh, host, endpoint)
-        if link and (tunnel := _reuse(host, link)):
+        if link and (tunnel := _reuse(host, link, reach)):
             return tunnel
     for host in hosts[:-1]:
         with suppress(CtlError):  # ssh has said why
