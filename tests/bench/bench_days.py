@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Daily commands beside docker compose's, bad and good releases, and the figures' memory: ``make bench-days``.
 
-``flotilla`` runs outside the cluster, over an open ssh connection to a machine that does not have the replica. docker
-compose and journalctl run on the replica's machine, and are timed there.
+``flotilla`` runs outside the cluster, with default settings, over ssh to a machine that does not have the replica.
+docker compose and journalctl run on the replica's machine, and are timed there.
 """
 
 import argparse
@@ -70,12 +70,12 @@ def report(what: str, ours: float, theirs: float, goal: float, unit: str = "s") 
 
 
 @contextmanager
-def open_tunnel(lab: Lab, path: Path) -> Iterator[list[str]]:
-    """Yield the command ``flotilla`` for an open connection to the last machine."""
+def open_tunnel(lab: Lab, path: Path) -> Iterator[None]:
+    """Lead a socket to the API of the last machine."""
     with subprocess.Popen(lab.ssh(lab.hosts[2], "-oControlPath=none", "-N", "-L", f"{path}:/run/fleet.sock")) as ssh:
         try:
             wait("the tunnel", 30, path.exists)
-            yield [str(PROGRAMS / "flotilla"), f"--endpoint=unix://{path}", "-p", "shop"]
+            yield
         finally:
             ssh.terminate()
 
@@ -94,19 +94,21 @@ def measure_commands(project: Project) -> bool:
     project.on(shlex.join([*compose, "up", "--detach"]))
     journal = ["journalctl", "--quiet", "--unit=shop-busy@1.service"]
     wait("all lines", 400, lambda: time_command(journal, project, 1)[1] >= LINES, pause=10)
-    with open_tunnel(project.lab, path := project.folder / "api") as flotilla:
-        print(
-            f"floor, Python and one request: {time_command([sys.executable, '-c', _EMPTY_REQUEST, str(path)])[0]:.3f} s"
+    with open_tunnel(project.lab, path := project.folder / "api"):
+        floor = time_command([sys.executable, "-c", _EMPTY_REQUEST, str(path)])[0]
+    print(f"floor, Python and one request: {floor:.3f} s")
+    way = [f"--cluster={project.lab.folder}/pki/fleetctl.conf", f"--tunnel={project.lab.address(project.lab.hosts[2])}"]
+    flotilla = [str(PROGRAMS / "flotilla"), *way, "-p", "shop"]
+    print(f"the first ps, which logs in: {time_command([*flotilla, 'ps'], tries=1)[0]:.3f} s")
+    met = [
+        report(
+            words,
+            *(time_command([*one, *words.split()], at)[0] for one, at in ((flotilla, None), (compose, project))),
+            goal,
         )
-        met = [
-            report(
-                words,
-                *(time_command([*one, *words.split()], at)[0] for one, at in ((flotilla, None), (compose, project))),
-                goal,
-            )
-            for words, goal in (("ps", 3), ("logs web", 4), ("exec -T web true", 4))
-        ]
-        seconds, lines = time_command([*flotilla, "logs", "--tail=all", "busy"], tries=3)
+        for words, goal in (("ps", 3), ("logs web", 4), ("exec -T web true", 3))
+    ]
+    seconds, lines = time_command([*flotilla, "logs", "--tail=all", "busy"], tries=3)
     assert lines >= LINES, lines
     project.on(shlex.join([*compose, "down"]))
     return report(f"{lines} lines", seconds, time_command(journal, project, 3)[0], 3) and all(met)

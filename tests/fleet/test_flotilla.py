@@ -21,7 +21,6 @@ from release_cluster import SECONDS
 from shop import WEB, Shop
 from support.wait import wait
 
-from flotilla.cli.flotilla import releases
 from flotilla.cli.flotilla.context import Context
 from flotilla.cli.flotilla.main import main
 from flotilla.client.applications import Cluster
@@ -121,7 +120,7 @@ def builds(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> list[str]:
         )
         done.append(wanted.image)
 
-    monkeypatch.setattr(releases, "stream_build", build)
+    monkeypatch.setattr("flotilla.deploy.build.stream_build", build)
     (shop.folder / "Dockerfile").write_text("one")
     (shop.folder / ".dockerignore").write_text("*")  # the cluster's own files are in this folder too
     return done

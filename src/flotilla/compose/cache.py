@@ -16,15 +16,17 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from subprocess import CompletedProcess
+from typing import Any
 
 from ..client.private_folder import find_private_folder
-from ..common.atomic_file import write_atomic
 from .install import ComposeError
 from .limits import read_file
 
 #: How many answers are kept.
 KEPT = 100
 _SALT_BYTES = 16
+#: The one failure that is kept. Files that require a secret of the cluster are first read without it, at each up.
+_LACKS_VARIABLE = "is missing a value"
 
 
 def _describe_version(path: str) -> tuple[int, ...]:
@@ -68,7 +70,7 @@ def _apply_keystream(key: bytes, salt: bytes, content: bytes) -> bytes:
     return (int.from_bytes(content) ^ int.from_bytes(stream)).to_bytes(len(content))
 
 
-def _load(path: Path, key: bytes) -> list[str] | None:
+def _load(path: Path, key: bytes) -> list[Any] | None:
     with suppress(OSError):  # nothing is kept
         stored = path.read_bytes()
         content = _apply_keystream(key, stored[:_SALT_BYTES], stored[_SALT_BYTES:])
@@ -77,7 +79,9 @@ def _load(path: Path, key: bytes) -> list[str] | None:
     return None
 
 
-def _store(path: Path, key: bytes, outputs: Sequence[str]) -> None:
+def _store(path: Path, key: bytes, outputs: Sequence[object]) -> None:
+    from ..common.atomic_file import write_atomic  # it takes long to load
+
     salt, content = os.urandom(_SALT_BYTES), json.dumps(outputs).encode()
     with suppress(OSError):  # the next command runs docker compose again
         for old in sorted(path.parent.iterdir(), key=os.path.getmtime, reverse=True)[KEPT - 1 :]:
@@ -92,7 +96,7 @@ def run_once(
     environment: Mapping[str, str],
     paths: Sequence[str],
 ) -> CompletedProcess[str]:
-    """Return the result of a run of docker compose, or that of an earlier one which has succeeded.
+    """Return the result of a run of docker compose, or that of an earlier one with the same inputs.
 
     :param words: its command line
     :param text: its standard input
@@ -103,10 +107,10 @@ def run_once(
         return run()
     path = Path(folder, hashlib.sha256(b"name" + key).hexdigest())
     if outputs := _load(path, key):
-        return CompletedProcess(words, 0, *outputs)
+        return CompletedProcess(words, *outputs)
     done = run()
     # a file that was saved meanwhile may have been read in either version
     is_same = versions == [*map(_describe_version, paths)] and key == _derive_key(words[0], call, paths)
-    if is_same and not done.returncode:
-        _store(path, key, [done.stdout, done.stderr])
+    if is_same and (not done.returncode or _LACKS_VARIABLE in done.stderr):
+        _store(path, key, [done.returncode, done.stdout, done.stderr])
     return done

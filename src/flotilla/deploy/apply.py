@@ -13,6 +13,7 @@ import contextlib
 import os
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
 
 from ..client.applications import Cluster
 from ..common.network import has_metadata
@@ -34,7 +35,6 @@ from ..plan.render import files
 from ..spec.deployment import Deployment
 from ..spec.request import Deploy, Policy, ReleaseRequest
 from .application import Application
-from .build import Builder
 from .errors import RefusedError
 from .follow import (
     Observer,
@@ -50,6 +50,9 @@ from .image_supply import ImageOptions, ImageSupply, make_inspection
 from .pieces import Pieces
 from .reachability import await_addresses, list_untried, try_addresses
 from .takeover import taking_over
+
+if TYPE_CHECKING:  # it takes long to load, and most deployments build nothing
+    from .build import Builder
 
 
 @dataclass(frozen=True)

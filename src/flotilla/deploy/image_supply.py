@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
 
 from ..client.applications import Cluster
 from ..messages.image_names import format_kept_name, is_kept_name, kept_name
@@ -15,9 +16,11 @@ from ..messages.machine_requests import Image, ImageFetch, MachineReport, Machin
 from ..messages.releases import ClusterState, ImagePin, image_label
 from ..spec.deployment import Build, Deployment
 from . import images
-from .build import Builder
 from .errors import RefusedError
 from .image_copies import Copier, report_progress
+
+if TYPE_CHECKING:  # it takes long to load, and most deployments build nothing
+    from .build import Builder
 
 #: How many machines are tried for the second copy of an image that a registry has.
 MACHINES_TRIED = 3

@@ -11,6 +11,7 @@ import pytest
 
 from flotilla.compose import cache, program
 from flotilla.compose.config import Selection, read_config
+from flotilla.compose.install import ComposeError
 
 PASSWORD = "correct-horse-battery"
 FILES = {
@@ -109,6 +110,15 @@ def test_files_whose_paths_are_in_doubt_are_always_read(project, text):
     project.write("compose.yaml", text)
     project.read()
     assert project.count_starts() == 1
+
+
+@pytest.mark.parametrize(("image", "starts"), [("'${SECRET:?}'", 1), ("[a]", 2)])
+def test_of_failures_only_a_missing_variable_is_kept(project, image, starts):
+    project.write("compose.yaml", f"services: {{web: {{image: {image}}}}}")
+    for _try in range(2):
+        with pytest.raises(ComposeError, match="rejects the file"):
+            project.read()
+    assert project.starts == starts
 
 
 def test_a_pipe_is_left_to_docker_compose(project):

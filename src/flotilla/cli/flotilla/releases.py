@@ -15,15 +15,15 @@ from ...client.session import err, out
 from ...deploy import operations
 from ...deploy.application import Application
 from ...deploy.apply import Options, Outcome, apply
-from ...deploy.build import stream_build
 from ...deploy.follow import Observer
 from ...deploy.images import advise_on_pull, found_on, is_pinned, make_pull
 from ...messages.errors import CtlError, UsageError
 from ...messages.machine_calls import InspectImages
 from ...messages.machine_requests import MachineRequest
-from ...messages.releases import MONITORING, ROLLED_BACK, Clone, ClusterState
+from ...messages.releases import MONITORING, ROLLED_BACK, Clone, ClusterMachine, ClusterState
 from ...messages.service_names import require_history, short_name
 from ...plan.reachability import list_advice
+from ...spec.deployment import Build
 from ...spec.protection import parse_duration
 from ...spec.request import Policy
 from ..fleetctl.table import to_json
@@ -112,6 +112,12 @@ def _read_clone(context: Context) -> Clone | None:
     return Clone(given.clone, seconds, given.host, tuple(sorted({*given.allow})), copy=given.source, time=time)
 
 
+def _build(context: Context, build: Build, machine: ClusterMachine) -> None:
+    from ...deploy.build import stream_build  # it takes long to load, and most deployments build nothing
+
+    stream_build(context.session.client, build, machine)
+
+
 def up_command(context: Context) -> int:
     given, common = context.arguments, read_options(context)
     policy = replace(
@@ -128,7 +134,7 @@ def up_command(context: Context) -> int:
         pull=given.pull,
         rebuild=given.build,
         allow_downtime=given.allow_downtime,
-        builder=lambda build, machine: stream_build(context.session.client, build, machine),
+        builder=partial(_build, context),
         clone=_read_clone(context),
         only=given.services,
         with_dependencies=not given.no_deps,

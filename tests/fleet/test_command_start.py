@@ -1,0 +1,43 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the daily commands load, start and ask. Counts show a loss of speed on any machine."""
+
+import os
+import subprocess
+import sys
+
+from ctl_runner import FLEET
+
+PROGRAM = """
+import sys
+sys.addaudithook(lambda event, given: event == "subprocess.Popen" and print("STARTS", given[1][0], file=sys.stderr))
+from flotilla.cli.flotilla.main import main
+status = main(["--debug", *sys.argv[1:]])
+print(*(f"LOADS {name}" for name in sys.modules), sep="\\n", file=sys.stderr)
+sys.exit(status)
+"""
+
+
+def trace(*words):
+    """Return the names of the programs that a command starts, of its modules, and the paths of its requests."""
+    environment = {**os.environ, "PYTHONPATH": str(FLEET)}
+    done = subprocess.run([sys.executable, "-c", PROGRAM, *words], env=environment, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    lines = done.stderr.splitlines()
+    programs, modules, paths = (
+        [line.split()[-1] for line in lines if line.startswith(kinds)]
+        for kinds in ("STARTS", "LOADS", ("DEBUG GET", "DEBUG POST"))
+    )
+    return {os.path.basename(one) for one in programs}, set(modules), paths
+
+
+def test_an_unchanged_up_and_ps_do_little(shop):
+    shop.up(1)
+    assert "docker-compose" in trace("up", "-d", "--monitor=0")[0]
+    programs, modules, paths = trace("up", "-d", "--monitor=0")
+    assert (programs, len(paths)) == ({"git"}, 4)
+    assert not modules & {"flotilla.deploy.build", "flotilla.client.streams", "asyncio", "cryptography"}
+    programs, modules, paths = trace("ps")
+    assert (programs, len(paths)) == (set(), 1)
+    assert not modules & {"yaml", "flotilla.client.applications"}
