@@ -158,7 +158,6 @@ def test_secrets_reach_neither_git_nor_a_build(shop):
     assert (shop.folder / ".gitignore").read_bytes().startswith(b"a\r\nb\r\n#")
     listed = subprocess.check_output("git init -q && git ls-files -o --exclude-standard", shell=True, text=True)
     assert set(listed.split()) == {".dockerignore", ".gitignore", "Dockerfile", "compose.yaml", OWN, "inventory.yml"}
-    shutil.rmtree(".git")
     assert list_context(shop.folder) == {".dockerignore", ".gitignore", "Dockerfile", "compose.yaml", OWN, "keys"}
 
 

@@ -180,6 +180,7 @@ def _initialize(sources: Sources, logins: Sequence[Login]) -> None:
         commands += _list_commands(sources, own, lacking)
         secrets = list(_list_secret_files(config, sources.env_files))
         _ignore(folder / ".gitignore", _list_rules(folder, secrets))
+        secrets.append(inventory.with_name(".git"))  # it has the inventory and the encrypted keys too
         _ignore_in_builds(deployment, secrets, [inventory.with_name(name) for name in _OF_CLUSTER])
     else:
         notes.append("There is no compose file here: run the same command in each application's folder below this one.")
