@@ -25,6 +25,8 @@ from .limits import read_file
 #: How many answers are kept.
 KEPT = 100
 _SALT_BYTES = 16
+#: What a file holds. It is part of each name, so that no version reads a file of another format.
+_FORMAT = b"status, output, errors"
 #: The one failure that is kept. Files that require a secret of the cluster are first read without it, at each up.
 _LACKS_VARIABLE = "is missing a value"
 
@@ -105,7 +107,7 @@ def run_once(
     call, versions = (words, text, sorted(environment.items())), [*map(_describe_version, paths)]
     if not (key := _derive_key(words[0], call, paths)) or not (folder := find_private_folder("compose")):
         return run()
-    path = Path(folder, hashlib.sha256(b"name" + key).hexdigest())
+    path = Path(folder, hashlib.sha256(_FORMAT + key).hexdigest())
     if outputs := _load(path, key):
         return CompletedProcess(words, *outputs)
     done = run()
