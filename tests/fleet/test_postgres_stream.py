@@ -28,7 +28,7 @@ from flotilla.messages import data_calls as calls
 from flotilla.messages.errors import CtlError
 from flotilla.messages.protection import RestoredVolume, RestorePlan, SavedVolume
 from flotilla.messages.volumes import STANDBY, StoredSnapshot, Volume
-from flotilla.node import log_tasks, pool, received_logs, relays, staging
+from flotilla.node import log_tasks, pool, received_logs, relays, resumed_logs, staging
 from flotilla.node.databases import postgres_servers, postgres_wal
 
 pytestmark = pytest.mark.root
@@ -54,6 +54,7 @@ class Pair:
     def __init__(self, top, patch):
         self.top, self.programs, self.data, self.server = top, find_programs(), top / "volume/data", None
         self.number, self.names, self.receivers = 0, itertools.count(), []
+        self.generation = 1
         self.environment = {
             "PATH": f"{self.programs}:{os.environ['PATH']}",
             "LC_ALL": "C",
@@ -68,6 +69,7 @@ class Pair:
         patch.setattr(log_tasks, "SETTINGS", top / "settings")
         patch.setattr(log_tasks, "SETTINGS_MOUNT", str(top / "settings/shop"))
         patch.setattr(log_tasks, "Storage", lambda name: SimpleNamespace(name=name, path=1, folder=self.data.parent))
+        patch.setattr(log_tasks, "_read_generation", lambda _volume: self.generation)
         patch.setattr(log_tasks, "inspect_containers", self._inspect)
         patch.setattr(log_tasks, "_run_script", self._run_script)
         patch.setattr(log_tasks, "_has_settings", lambda process, _name: str(top) in self._read_folder(process))
@@ -75,7 +77,7 @@ class Pair:
         patch.setattr(log_tasks, "list_relays", lambda _name, last: received_logs.list_relays("holder", last))
         patch.setattr(received_logs, "STATE", top / "run")
         patch.setattr(received_logs, "_build_container", self._build_receiver)
-        patch.setattr(received_logs, "_remove_containers", lambda _name: self._await_receivers())
+        patch.setattr(received_logs, "_remove_containers", lambda *_names: self._await_receivers())
         patch.setattr(relays, "SCOPE", ())
         patch.setattr(pool, "POOL", top / "pool")
         patch.setattr(pool, "mount", lambda: None)
@@ -176,6 +178,12 @@ class Pair:
 
     def require(self):
         log_tasks.require(calls.RequireLog(SHOP, self.number, self.survey().servers))
+
+    def resume(self, seconds=2):
+        try:
+            resumed_logs.resume(calls.ResumeLogs(seconds))
+        except CtlError as error:  # also if one end was waiting for the other when the time was over
+            print(error)
 
     def breaks(self, seconds):
         return log_tasks.await_break(calls.AwaitLogBreak(SHOP, self.number, (VOLUME,), seconds))
@@ -380,6 +388,53 @@ def test_commits_wait_from_the_confirmation_on_and_after_a_restart(pair):
         assert stalls(client)
         log_tasks.release(calls.ReleaseLog(SHOP, pair.number))
         assert client.wait(SECONDS) == 0
+
+
+def test_a_stream_is_resumed_after_a_crash_and_a_shutdown_and_the_log_has_every_commit(pair):
+    def commit_after_restart():
+        assert pair.breaks(SECONDS)
+        pair.start(pair.data)
+        with pair.begin("INSERT INTO rows VALUES (1)") as client:
+            try:
+                assert stalls(client)
+                wait("the commit", 20, lambda: pair.resume(1) or client.poll() == 0, pause=0)
+            finally:
+                client.kill()
+        pair.insert(4, segments=1)
+
+    pair.receive()
+    pair.require()
+    first, origins = pair.take_snapshot(), received_logs.read_origins(pair.log.parent)
+    pair.insert(5, segments=1)
+    pair.cut_power()
+    commit_after_restart()
+    pair.server.send_signal(signal.SIGINT)
+    pair.server.wait(SECONDS)
+    shut_down = first[0], pair.copy(pair.data.parent) / VOLUME
+    commit_after_restart()
+    assert (pair.breaks(0), received_logs.read_origins(pair.log.parent)) == (False, origins)
+    assert [pair.fail_over(snapshot) for snapshot in (first, shut_down)] == [15, 15]
+
+
+@pytest.mark.parametrize("event", ["failover", "failover at the last moment", "restore", "release"])
+def test_no_stream_is_resumed_after(pair, event, monkeypatch):
+    pair.receive()
+    pair.require()
+    pair.signal_receiver(signal.SIGKILL)
+    assert pair.breaks(SECONDS)
+    if event == "failover":
+        received_logs.stop(SHOP)
+    elif event == "restore":
+        pair.generation += 1
+    elif event == "release":
+        log_tasks.release(calls.ReleaseLog(SHOP, pair.number))
+    else:
+        monkeypatch.setattr(
+            received_logs, "_build_container", lambda *given: received_logs.stop(SHOP) or pair._build_receiver(*given)
+        )
+    pair.resume()
+    assert len(pair.receivers) == 1 + ("last moment" in event)
+    assert not received_logs.is_received(SHOP, pair.number, VOLUME)
 
 
 def test_a_survey_names_what_is_outside_the_promise(pair):

@@ -43,13 +43,14 @@ from .access.expiry import KeyUses
 from .access.removed_keys import keep_keys_removed
 from .agent.agent import Agent
 from .agent.job_runs import JobRuns
+from .agent.log_streams import keep_resuming
 from .agent.promises import Giver, Holder
 from .api.app import make_app
 from .api.registry import Registry
 from .api.sockets import serve
 from .api.this_machine import ThisMachine
 from .cluster.cluster_guard import ClusterGuard, accept
-from .cluster.remote_exec import Executor
+from .cluster.remote_exec import Executor, ask_this_machine
 from .data.status import list_data_notices
 from .data.upkeep import VolumeUpkeep
 from .exported_metrics import metrics_of
@@ -333,6 +334,7 @@ class Daemon:
             self.holder.follow_standbys(),
             self.holder.keep_asking(),
             self.giver.follow_askers(),
+            keep_resuming(self.agent.fence, self.config.machine_ttl, ask_this_machine),
             self.agent.quadlets.follow(self.presence.tell_podman),
         ]
         updates = OsUpdates.of_service(self.state_files) if self.config.self_updating else None

@@ -12,10 +12,16 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from ..common.layout import RUNTIME
+
 #: Has a folder for each application, with the settings by which its commits wait. No copy of a volume has them.
 SETTINGS_FOLDER = "/var/lib/flotilla/standby"
 #: Where the containers of an application with a standby have that folder. No mount of theirs can lie above it.
 SETTINGS_MOUNT = "/.flotilla-standby"
+#: Has a folder for each application, with its relays and the calls by which its stream can be resumed.
+STREAMS_FOLDER = f"{RUNTIME}/commit-logs"
+#: The names of the files with these calls.
+SERVED, RECEIVED = "served.json", "received.json"
 
 #: Reasons after which a new log is tried as soon as there is a standby that has passed its check.
 BROKEN, NO_STANDBY = "its stream has broken", "its standby machine is not ready"

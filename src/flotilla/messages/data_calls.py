@@ -422,6 +422,18 @@ class AwaitLogBreak(Call[bool]):
 
 
 @dataclass(frozen=True)
+class ResumeLogs(Call[None]):
+    """For ``patience`` seconds, connect again each stream that has broken. A machine asks itself, without etcd."""
+
+    name = "resume-logs"
+    patience: int
+
+    @property
+    def seconds(self) -> int:
+        return self.patience + 2 * LOOK_SECONDS
+
+
+@dataclass(frozen=True)
 class ReleaseLog(Call[None]):
     """End the streams of the logs up to a number, and acknowledge the commits that wait for them."""
 

@@ -11,23 +11,35 @@ from __future__ import annotations
 
 import contextlib
 import hmac
+import json
+import math
 import socket
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
 from pathlib import Path
 
+from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..messages import data_calls as calls
-from ..messages.commit_logs import SETTINGS_FOLDER, SETTINGS_MOUNT, Server, Survey
+from ..messages.commit_logs import SERVED, SETTINGS_FOLDER, SETTINGS_MOUNT, Server, Survey
 from ..messages.errors import CtlError
 from . import received_logs, relays
 from .databases import postgres, postgres_servers
 from .databases.signatures import find_databases
 from .programs import mesh_address, output
-from .received_logs import PATIENCE, SILENCE, check_name, list_relays, locate_relay
+from .received_logs import PATIENCE, SILENCE, check_name, list_relays, locate_call, locate_relay
 from .storage import Storage, inspect_containers
 
 SETTINGS = Path(SETTINGS_FOLDER)
+
+
+@dataclass(frozen=True)
+class Served:
+    """A call that has begun a stream, and the generation that each of its volumes had."""
+
+    call: calls.ServeLog
+    generations: Mapping[str, int]
 
 
 class _NotUpError(CtlError):
@@ -161,9 +173,15 @@ def survey(call: calls.SurveyDatabases, waits: bool = True) -> Survey:
     )
 
 
-def _accept(listener: socket.socket, call: calls.ServeLog) -> socket.socket:
+def _listen(call: calls.ServeLog) -> socket.socket:
+    if not (address := mesh_address()):
+        raise CtlError("is not in the cluster's network: run site.yml")
+    return socket.create_server((address, call.port))
+
+
+def _accept(listener: socket.socket, call: calls.ServeLog, seconds: float = PATIENCE) -> socket.socket:
     """Return a connection of the one machine that knows the password: it is going to be a superuser's."""
-    end = time.monotonic() + PATIENCE
+    end = time.monotonic() + seconds
     while (left := end - time.monotonic()) > 0:
         listener.settimeout(left)
         connection, (peer, _port) = listener.accept()
@@ -176,10 +194,12 @@ def _accept(listener: socket.socket, call: calls.ServeLog) -> socket.socket:
     raise CtlError("the standby machine does not connect")
 
 
+def _read_generation(volume: str) -> int:
+    return marker.generation if (marker := Storage(volume).marker()) else 0
+
+
 def serve(call: calls.ServeLog) -> None:
-    if not (address := mesh_address()):
-        raise CtlError("is not in the cluster's network: run site.yml")
-    with socket.create_server((address, call.port)) as listener:
+    with _listen(call) as listener:
         for server in call.servers:
             login = ask_server(server, postgres.PRINT_LOGIN)
             with _accept(listener, call) as far, connect(server) as near:
@@ -187,6 +207,34 @@ def serve(call: calls.ServeLog) -> None:
                 relays.limit_silence(far, SILENCE)
                 with received_logs.locked(call.application):
                     relays.start(locate_relay(call.application, call.number, server.volume), near, far)
+    served = Served(call, {server.volume: _read_generation(server.volume) for server in call.servers})
+    write_atomic(locate_call(call.application, SERVED), json.dumps(codec.encode(served)), 0o600)
+
+
+def serve_again(served: Served, known: Server) -> None:
+    """Offer a server's log for some seconds, if its stream has broken and commits wait for it."""
+    call, volume = served.call, known.volume
+    relay = locate_relay(call.application, call.number, volume)
+
+    def is_needed() -> bool:
+        is_same = _read_awaited(call.application).get(volume) == call.number and not relays.is_running(relay)
+        return is_same and _read_generation(volume) == served.generations[volume]  # a restore has another history
+
+    if not is_needed():
+        return
+    server, _lax_modes = _describe_server(call.application, volume, known.folder, waits=True)
+    login, (expected, own) = ask_server(server, postgres.PRINT_LOGIN), received_logs.split_password(call.password)
+    with (
+        _listen(call) as listener,
+        _accept(listener, replace(call, password=expected), SILENCE) as far,
+        connect(server) as near,
+        received_logs.locked(call.application),
+    ):
+        if is_needed():
+            received_logs.send_text(far, f"{own}\n{volume}\n{login}")
+            relays.limit_silence(far, SILENCE)
+            relays.stop(relay)
+            relays.start(relay, near, far)
 
 
 @contextlib.contextmanager
@@ -230,4 +278,6 @@ def release(call: calls.ReleaseLog) -> None:
         for volume, number in _read_awaited(call.application).items():
             if number <= call.number:
                 (_locate_settings(call.application) / f"{volume}.conf").unlink(missing_ok=True)
+        if not (list_relays(call.application, math.inf) or _read_awaited(call.application)):
+            locate_call(call.application, SERVED).unlink(missing_ok=True)
     _reload(call.application)

@@ -238,6 +238,7 @@ DATA_FUNCTIONS: Mapping[type[Call[Any]], str] = {
     data.AwaitLogBreak: "log_tasks.await_break",
     data.ReleaseLog: "log_tasks.release",
     data.ReceiveLog: "received_logs.receive",
+    data.ResumeLogs: "resumed_logs.resume",
     data.MeasureLog: "received_logs.measure",
     volumes.SurveyWindows: "recovery_windows.survey",
     data.SpoolLog: "spools.spool_log",

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The logs that a standby machine receives of an application's databases. All functions raise CtlError and OSError.
 
-``POOL/APPLICATION/log-NUMBER/VOLUME/`` has one run of one receiver, and so one timeline without a gap. The file
+``POOL/APPLICATION/log-NUMBER/VOLUME/`` has one timeline of one database, without a gap. The file
 ``VOLUME.json`` beside it says where it begins. A snapshot names the log that continues it, and these two give any
 moment up to the log's end. No timeline of another run can be mistaken for it, whatever its number.
 
@@ -13,6 +13,7 @@ The receiver is a container without a network, whose only socket leads to its da
 from __future__ import annotations
 
 import contextlib
+import hmac
 import json
 import os
 import secrets
@@ -27,10 +28,10 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from ..common import codec
-from ..common.layout import RUNTIME
+from ..common.atomic_file import write_atomic
 from ..common.unit.name import APPLICATION_NAME
 from ..messages import data_calls as calls
-from ..messages.commit_logs import Server
+from ..messages.commit_logs import RECEIVED, STREAMS_FOLDER, Server
 from ..messages.errors import CtlError
 from ..messages.image_names import kept_name
 from ..messages.volumes import VOLUME_NAME, is_folder
@@ -42,7 +43,7 @@ from .storage import digest
 
 T = TypeVar("T")
 
-STATE = Path(RUNTIME, "commit-logs")
+STATE = Path(STREAMS_FOLDER)
 #: Seconds for which each end waits for the other to begin, and of silence after which a stream counts as broken.
 PATIENCE, SILENCE = 30, 4
 #: Has the application of a receiver's container.
@@ -88,6 +89,11 @@ def locate_relay(application: str, number: int, volume: str) -> Path:
     return _locate_state(application) / f"{number}.{digest(volume)}.relay"
 
 
+def locate_call(application: str, name: str) -> Path:
+    """Return the file with the call that has begun an application's stream here, while that may be resumed."""
+    return _locate_state(application) / name
+
+
 def list_relays(application: str, last: float = float("inf")) -> list[Path]:
     """Return the files of an application's relays on this machine, of logs up to a number."""
     return [file for file in _locate_state(application).glob("*.relay") if int(file.name.split(".")[0]) <= last]
@@ -96,6 +102,11 @@ def list_relays(application: str, last: float = float("inf")) -> list[Path]:
 def locate(application: str, number: int) -> Path:
     """Return the folder of a log."""
     return pool.folder_of(application) / f"{_LOG}{number}"
+
+
+def split_password(password: str) -> tuple[str, str]:
+    """Return what the receiver's machine says to resume a stream, and the answer: no leader has paired them then."""
+    return password[: len(password) // 2], password[len(password) // 2 :]
 
 
 def send_text(connection: socket.socket, text: str) -> None:
@@ -143,7 +154,7 @@ def _build_container(call: Receiver, server: Server, log: Path, sockets: Path, l
             f"--label={RECEIVER_LABEL}={call.application}",
             "--no-healthcheck",
         ),
-        f"--name=flotilla-receiver-{server.volume}-{call.number}-{secrets.token_hex(2)}",
+        f"--name={_name_container(server.volume, call.number)}{secrets.token_hex(2)}",
         *("--network=none", "--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges"),
         *(f"--user={server.user}", f"--volume={log}:/.log:z", f"--volume={sockets}:/.sockets:z"),
         *(f"--tmpfs={path}" for path in server.image_volumes),
@@ -152,9 +163,14 @@ def _build_container(call: Receiver, server: Server, log: Path, sockets: Path, l
     ]
 
 
-def _remove_containers(application: str) -> None:
+def _name_container(volume: str, number: int) -> str:
+    """Return how the name of a receiver's container begins."""
+    return f"flotilla-receiver-{volume}-{number}-"
+
+
+def _remove_containers(application: str, *filters: str) -> None:
     def list_ids() -> list[str]:
-        return output("docker", "ps", "--quiet", f"--filter=label={RECEIVER_LABEL}={application}").split()
+        return output("docker", "ps", "--quiet", f"--filter=label={RECEIVER_LABEL}={application}", *filters).split()
 
     if ids := list_ids():
         done = run("docker", "kill", *ids)  # most are ending by themselves; one that stays is refused below
@@ -170,6 +186,7 @@ def stop(application: str) -> None:
     if not any(pool.folder_of(application).glob(f"{_LOG}*")):  # a log has its folder before its relay
         return
     with locked(application):
+        locate_call(application, RECEIVED).unlink(missing_ok=True)
         for file in list_relays(application):
             relays.stop(file)
     _remove_containers(application)
@@ -194,11 +211,14 @@ def _accept(listener: socket.socket) -> socket.socket | None:
         return None
 
 
-def start_receiver(call: Receiver, server: Server, log: Path, relay: Path, far: socket.socket, login: str) -> None:
+def start_receiver(
+    call: Receiver, server: Server, log: Path, relay: Path, far: socket.socket, login: str, is_resumed: bool = False
+) -> None:
     """Return when a receiver writes to the folder of a log, which it continues if that has one.
 
     :param far: leads to the server, and is closed
     :param login: what :data:`.postgres.PRINT_LOGIN` has printed
+    :param is_resumed: whether a failover relies on the log as it has begun, and on :func:`stop` being final
     """
     user, group = map(int, server.user.split(":"))
     log.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -218,8 +238,12 @@ def start_receiver(call: Receiver, server: Server, log: Path, relay: Path, far: 
         receiver = stack.enter_context(subprocess.Popen(words, env=os.environ | variables, text=True, **streams))
         stack.callback(receiver.kill)  # only the engine's command, which takes more memory than the receiver
         with _await(lambda: _accept(listener), receiver) as near, locked(call.application):
+            if is_resumed and not locate_call(call.application, RECEIVED).exists():
+                raise CtlError(f"the receiver of {call.application} was stopped")
             relays.start(relay, near, far)
         far.close()
+        if is_resumed:
+            return
         start = _await(lambda: None if measure_segments(log, "*") == before else postgres_wal.find_start(log), receiver)
     (file := log.with_name(f"{log.name}.json")).write_text(json.dumps(codec.encode(Origin(server.folder, start))))
     output("sync", str(file), str(file.parent), str(file.parent.parent))
@@ -242,6 +266,28 @@ def receive(call: calls.ReceiveLog) -> None:
         if not VOLUME_NAME.fullmatch(server.volume) or is_folder(server.volume):
             raise CtlError(f"{server.volume!r} is not the name of a volume")
         _receive_from(call, server)
+    write_atomic(locate_call(call.application, RECEIVED), json.dumps(codec.encode(call)), 0o600)
+
+
+def receive_again(call: calls.ReceiveLog) -> None:
+    """Go on with one of a call's logs that has broken, if its machine offers that now. Raises ValueError too."""
+    if all(is_received(call.application, call.number, server.volume) for server in call.servers):
+        return
+    own, expected = split_password(call.password)
+    with socket.create_connection((call.peer, call.port), SILENCE, (mesh_address(), 0)) as far:
+        far.sendall(own.encode())
+        said, volume, login = _receive_text(far).split("\n", 2)
+        if not hmac.compare_digest(said.encode(), expected.encode()):
+            raise CtlError(f"another program than the cluster's listens at port {call.port} of {call.peer}")
+        (server,) = (server for server in call.servers if server.volume == volume)
+        if volume not in read_origins(folder := locate(call.application, call.number)):
+            raise CtlError(f"the log of {volume} is gone")
+        relays.limit_silence(far, SILENCE)
+        relays.stop(relay := locate_relay(call.application, call.number, volume))
+        _remove_containers(call.application, f"--filter=name={_name_container(volume, call.number)}")
+        start_receiver(
+            Receiver(call.application, call.number), server, folder / volume, relay, far, login, is_resumed=True
+        )
 
 
 def read_origins(folder: Path) -> dict[str, Origin]:
@@ -271,6 +317,7 @@ def add_to_copy(snapshot: pool.Snapshot, copy: Path, required: Collection[str]) 
                 postgres_wal.add_log(log, origin.start, data, None if is_required else damage)
                 if is_required and damage is not None:
                     raise CtlError(f"the log of {log.name} is damaged at {postgres_wal.format_position(damage)}")
+                postgres_wal.require_recovery(data)  # a log that was resumed goes on after a shutdown
                 added.add(log.name)
         if missing := set(required) - added:
             raise CtlError(f"the log of {min(missing)} is gone")

@@ -14,6 +14,8 @@ While :func:`is_lossless` holds, every commit waits for the receiver, and a fail
 4. Nothing ends a log while its machine is missing or a failover is under way. The failover stops the receiver before
    it reads the log, so whatever the old database still does, it acknowledges nothing more.
 5. So that database alone need not wait for its machine's fence (:func:`list_cut_off`). All other units do.
+6. A broken stream may go on without the leader: with the same data, while commits wait for it, and unless its receiver
+   was stopped. The log then still has every acknowledged commit.
 
 Each write compares the log's record and those of the volumes, so one that is late or repeated changes nothing.
 """
