@@ -97,14 +97,18 @@ class Reader:
     visits: int = OLD_VISITS
     _shell: list[str] = field(default_factory=list)
 
-    def visit(self, host: str) -> None:
-        """Require that a machine serves the application by HTTPS, with all visits so far."""
+    def add_visit(self, host: str) -> int:
+        """Return the number of visits that a machine gives by HTTPS, with this one."""
         trust = ssl.create_default_context(cafile=self.authority.roots)
         with closing(http.client.HTTPConnection(HOST)) as connection:
             connection.sock = socket.create_connection((self.lab.address(host), 443), timeout=60)
             connection.sock = trust.wrap_socket(connection.sock, server_hostname=HOST)
             connection.request("GET", "/cgi-bin/visit")
-            count = int(connection.getresponse().read())
+            return int(connection.getresponse().read())
+
+    def visit(self, host: str) -> None:
+        """Require that a machine serves the application, with all visits so far."""
+        count = self.add_visit(host)
         assert count > self.visits
         self.visits = count
 
@@ -226,11 +230,13 @@ def lose_the_databases_machine(reader: Reader) -> None:
 
     wait("the standby", SECONDS, lambda: inspect()["loses_no_commit"], pause=2)
     before = inspect()
-    reader.visit(before["machine"])  # only the log has this one
+    for _visit in range(10):  # only the log has these, and they are more than requests that get no answer could add
+        reader.visit(before["machine"])
     reader.lab.kill(before["machine"])
-    visits = reader.visits
-    wait("a visit elsewhere", SECONDS, lambda: reader.visit(before["standby"]) is None, pause=2)
-    assert reader.visits > visits
+    # the first answer counts, as each further try would make up for a lost row
+    count = wait("a visit elsewhere", SECONDS, lambda: reader.add_visit(before["standby"]), pause=2)
+    assert count > reader.visits, "the failover has lost acknowledged rows"
+    reader.visits = count
     assert f"machine {before['machine']} is gone" in reader.flotilla("status || :")
 
 

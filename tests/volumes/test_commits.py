@@ -179,7 +179,7 @@ class Faults:
 
 
 def draw_faults():
-    if not (given := os.environ.get("FAULTS", "1")).isdecimal():
+    if not (given := os.environ.get("FAULTS", "4")).isdecimal():
         return given.split(",")
     dice, kinds, drawn = random.Random(SEED), sorted({name for name in vars(Faults) if name[0] != "_"} - {"run"}), []
     while len(drawn) < int(given):
