@@ -4,6 +4,9 @@
 # The key of files, the passwords of fleet and the certificates of the CAs are fetched. A file that is replaced is kept as
 # NAME.replaced-TIME. What no host has is made anew: the password of etcd's user root, and with
 # -e recover_secrets_new_authorities=true the private keys of the CAs, as rotate_certs.yml does it.
+#
+# All hosts of the inventory must be reachable: take one that is gone for good out of it first. For root's new password a majority
+# of etcd's members must run. With pki_renewal: controller all must, and one restarts twice.
 - name: Check the inventory
   ansible.builtin.import_playbook: plays/require_hosts.yml
   vars:

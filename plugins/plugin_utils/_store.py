@@ -6,7 +6,26 @@
 """Reads and writes the controller's secrets: files that may be encrypted, or variables that take their place.
 
 docs/secrets.md describes this for users. Every secret is written here, so that it is encrypted where the run has a
-password, and hidden from git where it has none.
+password, and hidden from git where it has none. Git never sees ``fleetctl.conf``, ``keys.json``, discovery tokens,
+the documents and keys in ``.cloud-config/``, or snapshots of etcd.
+
+A cluster's folder has these files. The machines have all but ``NAME-ca.key`` and ``root``, and of the old and next
+values only those of ``files``.
+
+``NAME-ca.key``, ``NAME-ca.crt``
+    a CA's private key, and its certificate, which is public and never encrypted
+``etcd-users/files``
+    the key that encrypts the files and passwords of services
+``etcd-users/fleet-api``, ``fleet-engine``
+    the passwords of fleet's users in etcd
+``etcd-users/root``
+    the password of etcd's user root; those of each machine and of ``fleet-upkeep`` are derived from it
+``etcd-users/fleet-machine-ID``
+    the password of a machine that was recovered
+``etcd-users/*.old``, ``*.next``
+    values from before a rotation that are still needed, and the next key during one
+``keys.json``
+    a local copy of the members' list of host keys, for plays that reach no member, as with ``--limit``
 """
 
 from __future__ import annotations

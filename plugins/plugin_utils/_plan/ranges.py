@@ -2,7 +2,12 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The ranges of the cluster's network: those that it has, those that the inventory gives, or free ones."""
+"""The ranges of the cluster's network: those that it has, those that the inventory gives, or free ones.
+
+Default routes do not count as a use, nor do a VPN's 0.0.0.0/1 and 128.0.0.0/1. A route that is wider than a range is
+accepted. One within a range refuses a new machine, and is a warning for one that has joined. A play that inspects no
+running machine takes the ranges from the controller's note, which any play on a running machine writes again.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,12 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Where an application's services are published, and which connections would show that they answer there. Pure."""
+"""Where an application's services are published, and which connections would show that they answer there. Pure.
+
+Each machine is tried from another one, at the address that ``fleetctl list-machines`` shows: behind 1:1 NAT its outer
+one. A floating address is tried from two machines, a loopback address by each machine on itself, and a single machine
+at 127.0.0.1. A port of a service's own machine is tried where the service runs, and not at all if docker chooses it.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,10 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""``flotilla network``: each pair of machines, and whether a service's names answer."""
+"""``flotilla network``: each pair of machines, and whether a service's names answer.
+
+Each machine pings the tunnel to each other one, and containers behind it; ``-`` means that none there answers pings.
+"""
 
 from __future__ import annotations
 

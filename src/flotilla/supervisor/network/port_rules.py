@@ -8,6 +8,9 @@ a copy goes round through ``ADMIT_OUT`` and is translated. The kernel then trans
 another machine by ``PORTS_LINK``, which marks the connection there so that the answers take the same way back.
 
 The first packet for a port that the engine publishes takes the same round, and only its copy meets the engine's rules.
+
+A replica remembers each source port for a minute. So one client that opens thousands of connections a second to it
+through several machines has some of them delayed.
 """
 
 from __future__ import annotations

@@ -4,6 +4,10 @@
 """HAProxy's rules against requests that the proxy and a service could read in two ways. Pure.
 
 A guard holds only if both read a request alike. Where there is none to get around, a request passes as it is.
+
+A host name is strict if it leads to a guard, a rate limit or a maintenance page, or to a service that has one
+elsewhere. It passes on no upgrade but WebSocket, and answers 400 to control characters in a path. If it has routes with
+a path, it also answers 400 to paths such as ``/a/../b``, ``/a;b/c`` and those with a backslash.
 """
 
 from __future__ import annotations
