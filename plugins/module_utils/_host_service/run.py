@@ -164,8 +164,8 @@ class Service:
         from .._http_errors import ClusterError
         from . import access as _host_access
 
-        try:
-            self._accessed(_host_access.make(self.access, self.deadline, False))
+        try:  # a slow start may have left too little of its own time
+            self._accessed(_host_access.make(self.access, time.monotonic() + self.timeout, False))
         except ClusterError as error:
             raise HostError(f"{self.name}: its users cannot be made: {error}.") from None
 

@@ -956,6 +956,7 @@ def access(monkeypatch: pytest.MonkeyPatch) -> t.Any:
 
         def make(self, params: dict[str, t.Any], deadline: float, check_mode: bool) -> t.Any:
             self.calls.append(check_mode)
+            self.deadline = deadline
             if self.problem:
                 raise ClusterError(self.problem)
             return self.answer
@@ -982,6 +983,13 @@ def test_users_are_made_once_the_unit_is_ready(world: World, access: t.Any) -> N
     assert world.run(etcd_auth=ACCESS)["changed"] is True
     assert access.calls == [False, False, False]
     assert PASSWORD not in str(result) + str(again)
+
+
+def test_a_slow_start_takes_no_time_from_the_users(world: World, access: t.Any, monkeypatch: t.Any) -> None:
+    started: list[float] = []
+    monkeypatch.setattr(system, "write_stamp", lambda *_: started.append(time.monotonic()))
+    world.run(etcd_auth=ACCESS, ready_timeout=60)
+    assert access.deadline >= started[-1] + 60
 
 
 def test_check_mode_only_looks_and_takes_it_if_nobody_answers(world: World, access: t.Any) -> None:
