@@ -24,8 +24,10 @@ def import_images(lab, folder):
     servers, programs = images.pack_servers(), conda.install("postgresql=18")
     with tarfile.open(shutil.copy(servers, folder / "18.tar"), "a") as archive:
         (major,) = {match[1] for name in archive.getnames() if (match := re.search(r"/lib/postgresql/(\d+)/", name))}
+        there = {os.path.normpath(f"/{name}") for name in archive.getnames()}
         for parent in programs.parents[1:-1][::-1]:
-            archive.add(parent, recursive=False)
+            if str(parent) not in there:  # docker refuses a path that comes twice
+                archive.add(parent, recursive=False)
         archive.add(programs.parent)
     shared = [one for one in images.SERVERS["postgres:17"] if "/var/lib/postgresql" not in one]
     of_18 = ("ENV PG_MAJOR=18", "ENV PGDATA=/var/lib/postgresql/18/docker", "VOLUME /var/lib/postgresql")
