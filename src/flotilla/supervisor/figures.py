@@ -31,7 +31,8 @@ SAMPLE_SECONDS = 5.0
 RECENT_SECONDS = 3 * SLOT_SECONDS
 CGROUPS = Path("/sys/fs/cgroup")
 _WIDTH = len(Usage._fields)
-_STATUSES = ("hrsp_1xx", "hrsp_2xx", "hrsp_3xx", "hrsp_4xx", "hrsp_5xx", "hrsp_other")
+#: Without hrsp_other, which has the responses to our own probes.
+_STATUSES = ("hrsp_1xx", "hrsp_2xx", "hrsp_3xx", "hrsp_4xx", "hrsp_5xx")
 
 
 def _read_key(path: Path, key: str) -> int:

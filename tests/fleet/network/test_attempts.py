@@ -7,7 +7,9 @@ import asyncio
 import json
 import socket
 import subprocess
+from collections.abc import Awaitable
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -18,6 +20,7 @@ from support.namespaces import Namespace
 from flotilla.common.network import NetworkSettings, Route
 from flotilla.messages import connections as c
 from flotilla.messages.connections import Attempt, Firewall, Result
+from flotilla.supervisor.figures import Counts
 from flotilla.supervisor.network import attempts, firewall, floating, haproxy
 from flotilla.supervisor.network.view import View
 
@@ -80,6 +83,42 @@ async def test_the_proxys_own_responses_are_recognized(tmp_path: Path) -> None:
     with running_haproxy(file, port):
         results = [await attempts.make(Attempt("", HERE, port, "http", host), 0) for host in (route.host, "other")]
     assert results == [Result(0, c.ANSWERED, 503), Result(0, c.ANSWERED, 404, is_proxy_error=True)]
+
+
+async def test_probes_are_not_among_a_services_figures(tmp_path: Path) -> None:
+    """Many small servers answer OPTIONS with 501."""
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with closing(writer):
+            status = 501 if (await reader.read(4096)).startswith(b"OPTIONS") else 200
+            writer.write(b"HTTP/1.0 %d -\r\nContent-Length: 0\r\n\r\n" % status)
+
+    async def ask(opening: Awaitable[tuple[asyncio.StreamReader, asyncio.StreamWriter]], text: str) -> str:
+        reader, writer = await opening
+        with closing(writer):
+            writer.write(text.encode())
+            return (await reader.read()).decode()
+
+    port = find_free_port()
+    served = [("shop", Route("front", port, name, address=HERE, host=name)) for name in ("up", "down")]
+    view = View(NetworkSettings("198.18.0.0/16", "198.19.0.0/16", 24, HERE, 1), "a")
+    backends, counts = haproxy.map_backends(served), Counts()
+    async with await asyncio.start_server(serve, HERE, 0) as server:
+        made = haproxy.configuration(view, served, False)
+        (up,) = (name for name in backends if ":up:" in name)
+        backend = (*made.backends[up], f"server own {HERE}:{server.sockets[0].getsockname()[1]}")
+        text = replace(made, backends={**made.backends, up: backend}).text("test")
+        lines = text.replace(haproxy.ADMIN_SOCKET, str(tmp_path / "admin")).splitlines()
+        own = (line for line in lines if not line.startswith(("user ", "group ")))
+        (file := tmp_path / "haproxy.cfg").write_text("".join(f"{line}\n" for line in own))
+        with running_haproxy(file, port):
+            counts.take("1", "", backends)
+            results = [await attempts.make(Attempt("", HERE, port, "http", host), 0) for host in ("up", "down")]
+            for method in ("GET", "OPTIONS"):  # of users
+                await ask(asyncio.open_connection(HERE, port), f"{method} / HTTP/1.0\r\nHost: up\r\n\r\n")
+            table = await ask(asyncio.open_unix_connection(tmp_path / "admin"), "show stat -1 2 -1\n")
+    assert [one.status for one in results] == [501, 503]
+    assert [(one.requests, one.errors) for one in counts.take("1", table, backends).values()] == [(2, 1)]
 
 
 @pytest.mark.root

@@ -26,6 +26,7 @@ CONNECT_SECONDS, RESPONSE_SECONDS = 2.5, 2.0
 #: Seconds to wait for what may never come: the reply to a datagram, or the end of a connection.
 QUIET_SECONDS = 0.2
 _STATUS_LINE = re.compile(rb"HTTP/1\.[01] (\d{3})")
+_TRUE_STATUS = re.compile(rf"\r\n{c.PROBE_HEADER}: (\d{{3}})\r\n".encode())
 _REJECTIONS = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EACCES, errno.EPERM)
 
 
@@ -67,7 +68,7 @@ async def _send_request(connection: socket.socket, attempt: Attempt, index: int)
     except (ssl.SSLError, ConnectionError):
         return Result(index, c.NO_TLS)
     with closing(writer):
-        headers = f"Host: {attempt.host}\r\nUser-Agent: flotilla\r\nConnection: close\r\n"
+        headers = f"Host: {attempt.host}\r\nUser-Agent: flotilla\r\n{c.PROBE_HEADER}: 1\r\nConnection: close\r\n"
         writer.write(f"OPTIONS {attempt.path or '/'} HTTP/1.1\r\n{headers}\r\n".encode())
         try:
             head = await reader.readuntil(b"\r\n\r\n")
@@ -75,7 +76,7 @@ async def _send_request(connection: socket.socket, attempt: Attempt, index: int)
             head = b""
         finally:
             writer.transport.abort()
-    if not (match := _STATUS_LINE.match(head)):
+    if not (match := _TRUE_STATUS.search(head) or _STATUS_LINE.match(head)):
         return Result(index, c.CLOSED)
     return Result(index, c.ANSWERED, int(match[1]), ": ".join(c.PROXY_STATUS).encode() in head.lower())
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import dataclass, field, replace
 
 from ...common.network import NO_OPTIONS, RELAY_ADDRESS, Route, RouteOptions, access_log, has_metadata
-from ...messages.connections import PROXY_STATUS
+from ...messages.connections import PROBE_HEADER, PROXY_STATUS, UNCOUNTED
 from ...spec.proxy import HTTP, HTTPS
 from . import holding, route_rules, strictness
 from .checks import is_route
@@ -56,6 +56,13 @@ _ACCESS_LOG = (
     "no log",
     "log /run/systemd/journal/dev-log format raw local0 notice notice",
     """log-format '<30>%[var(txn.log)]: %[var(txn.client)] "%HM %[var(txn.host)]%HPO" %ST %B %Ta ms %si'""",
+)
+_IS_PROBE = "{ var(txn.is_probe) -m found }"
+_HIDE_PROBES = (
+    f"http-request set-var(txn.is_probe) bool(1) if METH_OPTIONS {{ req.fhdr({PROBE_HEADER}) -m found }}",
+    f"http-request set-log-level silent if {_IS_PROBE}",
+    f"http-after-response set-header {PROBE_HEADER} %[status] if {_IS_PROBE}",
+    f"http-after-response set-status {UNCOUNTED} if {_IS_PROBE}",
 )
 _HEAD = (
     "global",
@@ -265,6 +272,7 @@ def _backend(application: str, route: Route, is_exact: bool) -> Iterator[str]:
     if route.options.access_log:
         yield f"http-request set-var(txn.log) str({access_log(application)})"
         yield "http-request set-log-level notice"
+    yield from _HIDE_PROBES if route.mode == "http" else ()
     yield from route_rules.identify_client(route)
     yield from _guards(route)
     if route.mode != "http":
