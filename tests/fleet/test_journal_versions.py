@@ -147,8 +147,7 @@ async def test_a_pattern_is_applied_before_the_last_lines_are_counted() -> None:
     assert [line[3] for line in await read_logs(ReadLogs(both, grep="(?i)^LINE 29[89]"))] == ["line 298", "line 299"]
     assert await read_logs(ReadLogs(both, grep="LINE")) == await read_logs(ReadLogs(both, tail=5, grep="LINE")) == []
     (problem,) = await read_logs(ReadLogs(both, tail=5, grep="("))
-    assert "core-a" in problem
-    assert "Bad pattern" in problem
+    assert problem.startswith('the pattern is wrong: "(": missing')
 
 
 async def test_lines_stay_as_they_were_written() -> None:

@@ -26,6 +26,8 @@ from .processes import start_process
 
 #: Seconds of a processor that a search may take on one machine, unless it follows.
 GREP_SECONDS = 30
+#: Begins the error for a pattern that is none, which is the fault of no machine.
+BAD_PATTERN = "the pattern is wrong"
 #: journalctls of one stream that run at one time.
 AT_ONCE = 4
 _OWN_FIELD, _IDENTIFIER = "_SYSTEMD_UNIT", "SYSLOG_IDENTIFIER"
@@ -174,6 +176,8 @@ async def _read(
         said, status = (await process.errors.read(2000)).decode(errors="replace").strip(), await process.wait()
     if seconds and status == -signal.SIGKILL:
         raise OSError(f"the search has taken more than {seconds} s: simplify --grep, or limit it with --since")
+    if status and (why := said.partition("Bad pattern ")[2]):
+        raise OSError(f"{BAD_PATTERN}: {why}")
     if status and (said or status != 1):  # it ends with 1 if a pattern matches nothing
         raise OSError(f"journalctl has failed: {said or f'status {status}'}")
     if not parser.is_complete:

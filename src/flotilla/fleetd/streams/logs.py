@@ -21,7 +21,7 @@ from ...messages import stream_calls as calls
 from ...messages.logs import Line
 from ...runtime.link import GoneError, Link, MachineCall, Open
 from ...runtime.tasks import cancel_and_wait
-from .journal import ReadLogs
+from .journal import BAD_PATTERN, ReadLogs
 
 #: Seconds for which a followed line waits for older ones of other machines.
 HOLD = 0.2
@@ -158,7 +158,8 @@ class Gatherer:
         return new
 
     def _describe(self, machine: str, error: OSError) -> str:
-        return f"the lines of {self._names[machine]} are missing: {error}"
+        is_of_all = str(error).startswith(BAD_PATTERN)
+        return str(error) if is_of_all else f"the lines of {self._names[machine]} are missing: {error}"
 
     async def _read(self, machine: str) -> list[Line]:
         try:
@@ -186,8 +187,8 @@ class Gatherer:
             check_held(self._held)
             for part in split_tails(tails):
                 yield part
-        for machine, error in self._failed.items():
-            yield self._describe(machine, error)
+        for problem in dict.fromkeys(self._describe(machine, error) for machine, error in self._failed.items()):
+            yield problem
 
     async def _read_tails(self, machine: str, tails: dict[str, list[Line]], count: int) -> None:
         own: list[Line] = []
