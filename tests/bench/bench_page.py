@@ -110,7 +110,7 @@ async def measure(url: str, folder: Path, machines: int, units: int) -> None:
                 target = next(one for one in present if one.id != place)
                 written = time.monotonic()
                 await cluster.move(name, place, target.id)
-                await browser.until(f"marks.get('{name}').place.machine === '{target.id}'")
+                await browser.until(f"document.getElementById('unit:{name}').place.machine === '{target.id}'")
                 seen.append(time.monotonic() - written)
                 await asyncio.sleep(1)
             tell("change_seen_median_ms", 1000 * sorted(seen)[CHANGES // 2])

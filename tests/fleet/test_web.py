@@ -49,6 +49,8 @@ A, B = machine(1), machine(2)
         (403, f"GET {API}/records", HOST | SECRET | {"origin": "https://evil.example"}, True),
         (403, f"POST {API}/units/a.service/restart", HOST | SECRET | ORIGIN, False),
         (None, f"POST {API}/units/a.service/restart", HOST | SECRET | ORIGIN, True),
+        (403, "POST /restart", HOST | SECRET | ORIGIN, False),
+        (404, f"DELETE {API}/volumes", HOST | SECRET | ORIGIN, True),
         (401, f"POST {API}/units/a.service/restart", HOST | ORIGIN, True),
         (None, f"DELETE {API}/machines/f1/drain", HOST | SECRET | ORIGIN, True),
         (404, f"DELETE {API}/units/a.service", HOST | SECRET | ORIGIN, True),
@@ -163,6 +165,14 @@ def test_a_fleetd_without_records_ends_the_command(capfd: pytest.CaptureFixture[
         threading.Thread(target=old.handle_request, daemon=True).start()
         assert main([f"--endpoint=http://127.0.0.1:{old.server_port}", "web", "--no-browser"]) == 1
     assert "does not serve the page" in capfd.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("cluster", "name"),
+    [("", ""), ("live", "live"), ("./a/live.conf", "live"), ("/srv/live/pki/fleetctl.conf", "live")],
+)
+def test_the_heading_names_the_cluster(cluster: str, name: str) -> None:
+    assert web.name_cluster(cluster) == name
 
 
 def test_the_address_is_in_no_command_line(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

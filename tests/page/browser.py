@@ -8,6 +8,7 @@ import base64
 import itertools
 import json
 import os
+import re
 import shutil
 import signal
 import tempfile
@@ -20,6 +21,13 @@ from support.wait import wait, wait_async
 
 PROGRAM = shutil.which("chromium-headless-shell") or shutil.which("chromium") or ""
 _KEYS = {"Enter": "\r"}
+_BEYOND_EDGE = """[...document.querySelectorAll("body *")]
+  .filter((one) => one.checkVisibility() && one.getBoundingClientRect().right > %d + 1).map((one) => one.textContent)"""
+
+
+def _find(text: str, within: str) -> str:
+    among = f"[...document.querySelectorAll({json.dumps(f'{within} :is(a, button)')})]"
+    return f"{among}.find((one) => one.checkVisibility() && one.textContent.trim() === {json.dumps(text)})"
 
 
 class Browser:
@@ -95,6 +103,7 @@ class Browser:
         return dict(answer["result"])
 
     async def resize(self, width: int, height: int) -> None:
+        self.size = (width, height)
         metrics = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}
         await self.call("Emulation.setDeviceMetricsOverride", **metrics)
 
@@ -116,6 +125,30 @@ class Browser:
         started = time.monotonic()
         await wait_async(expression, seconds, lambda: self.js(f"Boolean({expression})"))
         return time.monotonic() - started
+
+    async def click(self, text: str, within: str = "body") -> None:
+        """Wait for a visible button or link with this text, and give it the focus and a click."""
+        found = f"({_find(text, within)})"
+        await self.until(f"{found} && ({found}.focus(), {found}.click(), true)")
+
+    async def text(self, selector: str) -> str:
+        """Return what an element shows, with single spaces; "" if there is none to be seen."""
+        element = f"document.querySelector({json.dumps(selector)})"
+        return " ".join((await self.js(f"{element}?.checkVisibility() ? {element}.innerText : ''")).split())
+
+    async def shows(self, selector: str, pattern: str, seconds: float = 30.0) -> str:
+        """Wait until an element's text matches, and return it."""
+
+        async def look() -> str:
+            text = await self.text(selector)
+            assert re.search(pattern, text), text
+            return text or " "
+
+        return await wait_async(f"{pattern!r} in {selector}", seconds, look, 0.05)
+
+    async def list_beyond_edge(self) -> list[str]:
+        """Return the texts that reach beyond the right edge of the window."""
+        return list(await self.js(_BEYOND_EDGE % self.size[0]))
 
     async def press(self, key: str) -> None:
         text = {"text": _KEYS.get(key, key)} if len(key) == 1 or key in _KEYS else {}

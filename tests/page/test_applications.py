@@ -1,15 +1,14 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The applications on the page, in headless Chromium. ``PICTURE=docs/web.png`` writes the picture of the README."""
+"""The applications on the page, in headless Chromium."""
 
 import json
 import math
-import os
+import re
 import time
 from collections.abc import Iterator
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 from ctl_runner import _interruptible  # noqa: F401
@@ -17,7 +16,7 @@ from release_cluster import SECONDS
 from shop import Shop, shop  # noqa: F401
 from support.etcd import EtcdProcess, running_etcd
 from support.wait import wait_async
-from test_page import click, open_page
+from test_page import open_page
 from test_streams import ENTRY, write_journalctl
 from test_verifications import deploy, read_records
 
@@ -44,7 +43,7 @@ x-flotilla:
   web: {listen: [{host: shop.example}]}
   report: {schedule: daily}
 """
-ROWS = "[...document.querySelectorAll('#list tbody tr')].map((row) => row.querySelector('button').textContent)"
+ROWS = "[...document.querySelectorAll('#list tbody tr')].map((row) => row.querySelector('a').textContent)"
 
 
 @pytest.fixture(scope="module")
@@ -95,20 +94,19 @@ async def test_an_application_is_shown_and_rolled_back(shop: Shop, monkeypatch: 
         shop.ok("up")
     (shop.folder / "compose.yaml").write_text("name: wiki\nservices: {app: {image: wiki, ports: ['8080:80']}}")
     shop.ok("up")
-    async with open_page(shop.cluster.socket, "--write", height=645) as page:
+    shop.count_members(3)
+    async with open_page(shop.cluster.socket, "--write") as page:
         await page.until(f"{ROWS}.join() === 'shop,wiki'")
         assert "shop.example" in await page.js("document.querySelector('#list').innerText")
-        await page.until("document.querySelector('#what-if').textContent.includes('If core-a dies: ')")
-        await page.js(click("shop"))
+        await page.until("document.querySelector('#what-if li b')?.textContent === 'core-a'")
+        assert (await page.text("#deployed")).count("ada@") == 3
+        await page.click("shop")
         await page.until("document.querySelectorAll('.graph path:not([d=\"\"])').length === 9")
         shown = await page.js("document.querySelector('#application').innerText")
         assert all(word in shown for word in ("shop:1.4", "3 of 3", "report", "daily", "2, current")), shown
         await page.until("document.querySelector('#lines').innerText.includes('it says why')")
-        await page.js("document.querySelector('#name').textContent = 'production'")
-        assert 10_000 < await page.picture(Path(os.environ.get("PICTURE", shop.folder / "page.png"))) < 200_000
 
-        await page.js("void (window.confirm = () => true)")
-        await page.js(click("Roll back to 1"))
+        await page.click("Roll back to 1")
         await page.until("document.querySelector('#services').innerText.includes('shop:1.3')")
         await wait_async("the rollback", SECONDS, lambda: "shop:1.4" not in shop.cluster.running().values())
 
@@ -126,29 +124,35 @@ async def test_of_fifty_applications_the_troubled_one_is_first(shop: Shop) -> No
         for key in "/shop":
             await page.press(key)
         assert await page.js(ROWS) == ["shop"]
-        await page.js(click("shop"))
+        await page.click("shop")
         await page.until("document.querySelector('#releases').innerText.includes('1, current')")
         assert "Roll back" not in await page.js("document.body.innerText"), "it is read-only"
 
 
 async def test_the_standby_cell_shows_the_verdict(shop: Shop) -> None:
-    cell = "document.querySelector('#list tbody td:last-child')"
+    cell = "document.querySelector('#about > :last-child dd')"
     cluster = shop.cluster
     cluster.volumes["a"] = {"shop_data"}
     text = "services: {db: {image: db, volumes: ['data:/data']}}, volumes: {data: }, x-flotilla: {db: {standby: 1h}}"
     (shop.folder / "compose.yaml").write_text(f"{{name: shop, {text}}}")
     shop.ok("up")
     async with open_page(cluster.socket) as page:
-        await page.until(f"/^\\d+ s ago$/.test({cell}.textContent)")
+        await page.shows("#list", r"changes since .* \(standby on core-[bc]\)")
+        await page.click("shop")
+        await page.shows("#about", r"Standby proved \d+ s ago")
         cluster.run(cluster.api.set_drain("a" * 32, True))
-        await page.until(f"{cell}.textContent.startsWith('not proved') && !{cell}.querySelector('.wrong')")
+        await page.until(f"{cell}.textContent.startsWith('unknown') && !{cell}.querySelector('.wrong')")
         cluster.run(cluster.api.set_drain("a" * 32, False))
         cluster.obstacles = dict.fromkeys("bc", "lacks /dev/ttyUSB0")
         records = cluster.run(cluster.api.volumes.read_records())
         (copy,) = (replace(one, obstacle="lacks /dev/ttyUSB0") for one in records.snapshots.values() if one.is_copy)
         cluster.run(cluster.api.etcd.txn([], [op_put(cluster.api.keys.snapshot(*copy.key), encode_record(copy))]))
-        await page.until(f"{cell}.querySelector('.wrong')?.textContent === 'no failover'")
+        await page.until(f"{cell}.querySelector('.wrong')?.textContent === 'failed'")
         assert "lacks /dev/ttyUSB0" in await page.js(f"{cell}.firstChild.title")
+        (status,) = (one for one in cluster.run(cluster.api.volumes.statuses()) if one.kind == "volume")
+        assert "no failover" in status.at_risk
+        await page.shows("#volumes .wrong", re.escape(status.at_risk))
+        await page.shows("#volumes", "lacks /dev/ttyUSB0")
 
 
 async def test_an_application_shows_what_its_verification_has_proved(shop: Shop) -> None:
@@ -166,7 +170,7 @@ async def test_an_application_shows_what_its_verification_has_proved(shop: Shop)
         cluster.run(cluster.api.etcd.txn([], [op_put(cluster.api.keys.protection("shop"), record)]))
         async with open_page(cluster.socket) as page:  # an open one learns of it only at its next look
             await page.until(f"{ROWS}.join() === 'shop'")
-            await page.js(click("shop"))
-            await page.until(f"/Verifiedbackup {word}\\d+ s ago/.test({row})")
+            await page.click("shop")
+            await page.until(f"/Verifiedbackup {word} \\d+ s ago/.test({row})")
             title = await page.js("document.querySelector('#about [title] .wrong')?.parentNode.title ?? ''")
             assert title == trial.error

@@ -51,7 +51,7 @@ async def open_page(socket: Path, *flags: str, height: int = 800) -> AsyncIterat
         address = (await process.stdout.readline()).decode().strip()
         async with Browser(1400, height) as page:
             await page.open(address)
-            await page.until(f"{LIVE} && 'read' in document.body.dataset")
+            await page.until(LIVE)
             yield page
             assert page.errors == []
     finally:
@@ -79,14 +79,9 @@ def on(machine_name: str, unit: str) -> str:
     """Whether the page shows the unit running on the machine."""
     return (
         "[...document.querySelectorAll('.machine')].some((machine) =>"
-        f" machine.querySelector('h3 button').textContent === '{machine_name}' &&"
+        f" machine.querySelector('h3 a').textContent === '{machine_name}' &&"
         f" [...machine.querySelectorAll('.unit.up span')].some((unit) => unit.textContent === '{unit}'))"
     )
-
-
-def click(text: str, among: str = "button") -> str:
-    """Click what has this text."""
-    return f"[...document.querySelectorAll('{among}')].find((button) => button.textContent.trim() === '{text}').click()"
 
 
 @pytest.fixture
@@ -118,12 +113,12 @@ async def test_the_page_drains_a_machine_and_shows_one_that_dies(
     async with page_of(first.registry, tmp_path, "--write") as page:
         await page.until(on(second.ip, "web"))
         source = next(one for one in machines if "api.service" in one.systemd.active)
-        await page.js(click(source.ip))
-        await page.js(click("Drain"))
+        await page.click(source.ip)
+        await page.click("Drain")
         others = [one for one in machines if one is not source]
         await page.until(" || ".join(on(one.ip, "api") for one in others))
         told = "It has these volumes without a backup: data (api.service)"
-        assert page.questions == [f"Move all units of {source.ip} to other machines?\n{told}"]
+        assert page.questions == [f"Move all that runs on {source.ip} to other machines?\n\n{told}"]
         assert [list(one.leader.records.draining) for one in machines if one.leader.leading] == [[source.id]]
 
         victim = others[1] if others[1] is not first else others[0]
@@ -132,10 +127,11 @@ async def test_the_page_drains_a_machine_and_shows_one_that_dies(
         known = asyncio.create_task(_gone(first, victim.id))
         await victim.die()
         await known
-        seconds = await page.until(f"document.querySelector('.machine.gone h3 button')?.textContent === '{victim.ip}'")
+        seconds = await page.until(f"document.querySelector('.machine.gone h3 a')?.textContent === '{victim.ip}'")
         assert seconds < 2
-        await page.until("document.querySelector('#trouble').textContent.includes('gone')")
-        await page.until(f"document.querySelector('#log').textContent.includes('{victim.ip} is gone')")
+        await page.shows("#log", f"{victim.ip} is gone")
+        await page.click("Overview")
+        await page.shows("#trouble", "is gone")
 
 
 async def _gone(witness: FakeMachine, machine_id: str) -> None:
@@ -155,15 +151,17 @@ async def test_a_page_without_write_has_nothing_to_press(cluster: SimulatedClust
     here, there = machine(1), machine(2)
     await cluster.add_machines(here, there)
     await cluster.put("web@1.service", here.id)
-    buttons = "[...document.querySelectorAll('.action')].map((button) => button.textContent).join()"
+    actions = "[...document.querySelectorAll('.action')].filter((one) => one.checkVisibility())"
+    buttons = f"{actions}.map((button) => button.textContent).join()"
     async with page_of(cluster, tmp_path) as page:
-        await page.js(click("node-1"))
+        await page.click("node-1")
+        await page.shows("#detail", "node-1")
         assert await page.js(buttons) == "Close"
         await page.until(
             "document.querySelector('#detail dl').textContent.includes('25.0 % of a processor, 2,048 MiB')"
         )
-        await page.js(click("web@1 running", ".unit"))
-        await page.until("document.querySelector('.journal').textContent.includes('Started web@1.service')")
+        await page.click("web@1 running")
+        await page.until("document.querySelector('#journal').textContent.includes('Started web@1.service')")
         await page.until("document.querySelector('details pre').textContent.includes('[Service]\\nExecStartPre=')")
         assert await page.js(buttons) == "Close"
         status = "fetch('/fleet/v1/machines/x/drain', {method: 'POST', headers: {Authorization: `Bearer ${sessionStorage.secret}`}}).then((answer) => answer.status)"  # noqa: E501
@@ -171,11 +169,11 @@ async def test_a_page_without_write_has_nothing_to_press(cluster: SimulatedClust
         page.errors.clear()  # the browser tells of the refusal
         assert await page.js("location.href.includes(sessionStorage.secret)") is False
         await page.press("Escape")
-        assert await page.js("document.querySelector('#detail').hidden")
+        await page.until("document.querySelector('#detail').hidden")
     async with page_of(cluster, tmp_path, "--write") as page:
-        await page.js(click("web@1 running", ".unit"))
-        await page.js(click("Restart"))
-        await page.until("document.querySelector('#result').textContent === 'Restart: done'")
+        await page.click("web@1 running")
+        await page.click("Restart")
+        await page.until("document.querySelector('#outcome p')?.textContent === 'web@1 is restarted.'")
         assert cluster.asked[-1][1].what == "restart"
         assert "Rebalance" in await page.js(buttons)
 
@@ -201,8 +199,8 @@ async def test_what_is_wrong_comes_first(cluster: SimulatedCluster, tmp_path: Pa
         rows = "[...document.querySelectorAll('#trouble li')].map((row) => row.textContent)"
         await page.until(f"{rows}.length > 0")
         assert sorted(await page.js(rows)) == [
-            "mailfailedunit mail.service is failed on node-8",
-            "shywaitingunit shy.service is waiting: none of 300 machines fits: 300 lack metadata disk=<b>ssd</b>",
+            "mailunit mail.service is failed on node-8",
+            "shyunit shy.service is waiting: none of 300 machines fits: 300 lack metadata disk=<b>ssd</b>",
         ]
         assert not await page.js("document.body.classList.contains('named')")
 
@@ -212,7 +210,7 @@ async def test_what_is_wrong_comes_first(cluster: SimulatedCluster, tmp_path: Pa
         shown = "[...document.querySelectorAll('.unit')].filter((unit) => unit.checkVisibility()).length"
         assert await page.js(shown) == 1
         assert await page.js("document.body.classList.contains('named')")
-        await page.js("document.querySelector('.machine:not([hidden]) h3 button').focus()")
+        await page.js("document.querySelector('.machine:not([hidden]) h3 a').focus()")
         await page.press("ArrowRight")
         assert await page.js("document.activeElement.textContent") == "mail failed"
         await page.press("Enter")
@@ -254,8 +252,8 @@ async def test_on_a_phone(cluster: SimulatedCluster, tmp_path: Path, dark: bool)
         await page.resize(360, 740)
         await page.set_dark(dark)
         assert await page.js("document.documentElement.scrollWidth") == 360
-        await page.js(click("invoices"))
-        await page.until("document.querySelector('.journal').textContent.includes('Failed')")
+        await page.click("invoices")
+        await page.until("document.querySelector('#journal').textContent.includes('Failed')")
         await page.js("Promise.allSettled(document.getAnimations().map((one) => one.finished))")
         assert await page.js("document.documentElement.scrollWidth") == 360
         contrast, brightness = await page.js(COLOURS)
@@ -276,8 +274,8 @@ async def test_a_unit_moves_and_another_shows_its_journal(cluster: SimulatedClus
         await cluster.put("mail.service", machines["bergen-3"].id, active="activating", sub="start-pre")
         await page.until(on("oslo-3", "shop-web@3"))
         cluster.journal = INVOICES
-        await page.js(click("invoices"))
-        await page.until("document.querySelector('.journal').textContent.includes('Failed')")
+        await page.click("invoices")
+        await page.until("document.querySelector('#journal').textContent.includes('Failed')")
 
 
 def _demo(cluster: SimulatedCluster, ids: dict[str, str]) -> list[dict[str, object]]:

@@ -107,7 +107,7 @@ class ApplicationView:
 
 @dataclass(frozen=True)
 class MachineView:
-    """A machine. ``state`` is ready, drained, faulty or gone."""
+    """A machine. ``state`` is ready, draining, drained (nothing is left on it), faulty or gone."""
 
     id: str
     name: str

@@ -158,7 +158,8 @@ def port_command(context: Context) -> int:
 def _summarise(application: ApplicationView) -> list[object]:
     release = application.releases[0]
     services = [one for one in application.replicas if not one.schedule and one.state != "completed"]
-    running = f"{sum(one.state == 'running' for one in services)}/{len(services)}"
+    # one that is outdated answers until a release replaces it
+    running = f"{sum(one.state in ('running', 'outdated') for one in services)}/{len(services)}"
     return [application.name, running, release.number, release.state, release.verdict, format_minute(release.created)]
 
 

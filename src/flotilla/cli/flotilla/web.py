@@ -21,6 +21,7 @@ import sys
 import tempfile
 import threading
 import webbrowser
+from functools import partial
 from http.client import HTTPException, HTTPResponse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -33,15 +34,18 @@ from ...client.session import Session, err, tell
 from ...common.unit.api import PREFIX, error_message
 from ...common.unit.name import APPLICATION_NAME
 from ...messages.errors import CtlError
+from ...messages.overview import NO_ALARMS
+from ...messages.service_names import choose_services, require_application
+from ..fleetctl.commands import ENVIRONMENT
 from .context import Context
 
+_TYPES = {".html": "text/html", ".css": "text/css", ".js": "text/javascript"}
 FILES = {
-    "/": ("index.html", "text/html"),
-    "/page.css": ("page.css", "text/css"),
-    "/page.js": ("page.js", "text/javascript"),
-    "/applications.js": ("applications.js", "text/javascript"),
+    f"/{path.name}".removesuffix("index.html"): path
+    for path in Path(__file__).with_name("page").iterdir()
+    if path.suffix in _TYPES
 }
-SESSION, ROLLBACK = "/session", "/rollback"
+SESSION, ROLLBACK, RESTART = "/session", "/rollback", "/restart"
 BROWSER_SECONDS = 60.0  # in which a browser comes up
 HEADERS = {
     "Cache-Control": "no-store",
@@ -53,11 +57,12 @@ HEADERS = {
     "X-Content-Type-Options": "nosniff",
 }
 _READS = re.compile(
-    rf"{PREFIX}/(records|overview|rebalance|applications/[^/]+/(figures|logs)|machines/[^/]+/(usage|volumes)"
-    r"|units/[^/]+(/journal)?)"
+    rf"{PREFIX}/(records|overview|notices|volumes|rebalance|applications/[^/]+/(figures|logs)"
+    r"|machines/[^/]+/(usage|volumes)|units/[^/]+(/journal)?)"
 )
 _WRITES = re.compile(
-    rf"POST {ROLLBACK}|POST {PREFIX}/(rebalance|units/[^/]+/restart)|(POST|DELETE) {PREFIX}/machines/[^/]+/drain"
+    rf"POST ({ROLLBACK}|{RESTART})|POST {PREFIX}/(rebalance|units/[^/]+/restart)"
+    rf"|(POST|DELETE) {PREFIX}/machines/[^/]+/drain"
 )
 
 
@@ -120,6 +125,18 @@ class Upstream:
                 raise CtlError("; ".join(plan.refusals))
         return {"sentences": [*plan.questions, *plan.warnings], "base": str(history.base)}
 
+    def restart(self, application: str, service: str) -> dict[str, object]:
+        """Restart a service as the command does, and return the ``warnings`` when it is up."""
+        from ...client.applications import Cluster
+        from ...deploy.replicas import Replicas, poll_goals
+
+        with self._session.open_another() as session:
+            cluster = Cluster(session)
+            state = require_application(cluster.state(application))
+            replicas = Replicas(cluster, state, partial(poll_goals, cluster, application, state.release.timeout))
+            replicas.restart(replicas.plan_restart(choose_services(state, [service])))
+        return {"warnings": replicas.warnings}
+
     def check(self) -> None:
         """Raise :class:`CtlError` where the page would stay empty."""
         connection, response = self.request("GET", f"{PREFIX}/records", STREAM_TIMEOUT)
@@ -139,11 +156,10 @@ class Server(ThreadingHTTPServer):
         self.upstream = upstream
         self.write = write
         self.secret = secrets.token_urlsafe(24)
-        self.about = json.dumps({"name": name, "write": write}).encode()
+        self.about = json.dumps({"name": name, "write": write, "no_alarms": NO_ALARMS}).encode()
         self.shown = threading.Event()
         """Set when a browser shows the page."""
-        folder = Path(__file__).with_name("page")
-        self.files = {path: (folder / name).read_bytes() for path, (name, _type) in FILES.items()}
+        self.files = {path: file.read_bytes() for path, file in FILES.items()}
         super().__init__(("127.0.0.1", port), Handler)
 
     def server_bind(self) -> None:
@@ -179,10 +195,10 @@ class Handler(BaseHTTPRequestHandler):
             server.shown.set()
             self._whole(200, "application/json", server.about)
         elif path in FILES:
-            self._whole(200, f"{FILES[path][1]}; charset=utf-8", server.files[path])
+            self._whole(200, f"{_TYPES[FILES[path].suffix]}; charset=utf-8", server.files[path])
         else:
             try:
-                (self._roll_back if path == ROLLBACK else self._pass_on)()
+                {ROLLBACK: self._roll_back, RESTART: self._restart}.get(path, self._pass_on)()
             except CtlError as exc:
                 self._error(502, str(exc))
 
@@ -195,6 +211,13 @@ class Handler(BaseHTTPRequestHandler):
             raise CtlError("give an application and the number of one of its releases")
         answer = self.server.upstream.roll_back(application, int(number), query.get("base", ""))
         self._whole(200, "application/json", json.dumps(answer).encode())
+
+    def _restart(self) -> None:
+        query = dict(parse_qsl(urlsplit(self.path).query))
+        application, service = query.get("application", ""), query.get("service", "")
+        if not (APPLICATION_NAME.fullmatch(application) and service):
+            raise CtlError("give an application and one of its services")
+        self._whole(200, "application/json", json.dumps(self.server.upstream.restart(application, service)).encode())
 
     def _pass_on(self) -> None:
         """Ask fleetd, and hand on what it says as it comes, until one of the two is gone."""
@@ -252,11 +275,18 @@ def has_browser() -> bool:
     return not sys.platform.startswith("linux") or bool(os.environ.get("DISPLAY") or os.environ.get("WAYLAND_DISPLAY"))
 
 
+def name_cluster(cluster: str) -> str:
+    """Return the page's heading for a cluster's name or file, or "". It names no machine, as any of them may die."""
+    path = Path(cluster).absolute()
+    if path.name == "fleetctl.conf":  # site.yml writes it into the project's folder of secrets
+        return path.parent.parent.name
+    return path.name.removesuffix(".conf") if cluster else ""
+
+
 def web_command(context: Context) -> int:
     options, given, upstream = context.session.options, context.arguments, Upstream(context.session)
     upstream.check()
-    cluster = os.path.basename(options.text("cluster")).removesuffix(".conf")
-    name = cluster or options.text("tunnel") or urlsplit(options.text("endpoint")).hostname or os.uname().nodename
+    name = name_cluster(options.text("cluster") or os.environ.get(f"{ENVIRONMENT}CLUSTER", ""))
     with Server(upstream, name, given.write) as server:
         tell(server.address)
         err("This address is for you alone, and works on this computer until Ctrl-C")

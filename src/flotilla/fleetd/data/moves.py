@@ -142,7 +142,8 @@ class Move:
         early = list_cut_off(mounting, lossless) if is_silent else set()
         loss = (
             f"has started on {records.host_name(self._target)} with its standby copy of {time_text(copy.time)};"
-            f" what it has written on {records.host_name(self._source)} since is kept there, as VOLUME.aside-*"
+            f" what it has written on {records.host_name(self._source)} since is set aside there,"
+            " and 'flotilla volume ls' lists it when that machine is back"
         )
         kept = f"has started on {records.host_name(self._target)} with every acknowledged commit"
         await self._watching(self._until_stopped())

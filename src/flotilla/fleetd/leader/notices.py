@@ -440,7 +440,7 @@ def of_volumes(records: ClusterRecords) -> Iterator[Notice]:
     """Volumes that a drain has not brought away, and what failovers have lost."""
     yield from _list_unseen_writes(records)
     for (machine, name), volume in records.volumes.items():
-        if volume.loss:
+        if volume.loss and (not volume.application or volume.application in records.applications):
             subject = f"{volume.application} failover {volume.loss_time}"
             yield Notice("release", subject, f"{volume.application or name} {volume.loss}", is_advice=True)
         if volume.missing:

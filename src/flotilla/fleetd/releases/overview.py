@@ -113,10 +113,14 @@ def list_machines(records: ClusterRecords) -> list[MachineView]:
         Counter(one.machine for one in running if records.units[one.name].claims.container),
         records.machines(),
     )
+    # between the stop of a replica and the end of its volume's move, no unit shows that something is left
+    busy = {one.machine for one in records.states.values()}
+    busy |= {one.machine for one in records.volumes.values() if one.move or one.fails_drain}
     machines = []
     for machine, place in missed(records.places.get("", {}), records).items():
         one = present.get(machine)
-        state = "gone" if one is None else "faulty" if one.faults else "drained" if one.draining else "ready"
+        drain = "draining" if machine in busy else "drained"
+        state = "gone" if one is None else "faulty" if one.faults else drain if one.draining else "ready"
         machines.append(
             MachineView(machine, records.host_name(machine), place.rpartition("/")[2], state, counts[machine])
         )
