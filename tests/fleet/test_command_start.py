@@ -40,4 +40,4 @@ def test_an_unchanged_up_and_ps_do_little(shop):
     assert not modules & {"flotilla.deploy.build", "flotilla.client.streams", "asyncio", "cryptography"}
     programs, modules, paths = trace("ps")
     assert (programs, len(paths)) == (set(), 1)
-    assert not modules & {"yaml", "flotilla.client.applications"}
+    assert not modules & {"yaml", "flotilla.messages.releases", "flotilla.client.applications"}

@@ -17,7 +17,6 @@ from ...common import codec
 from ...common.unit.api import error_message
 from ...messages.errors import CtlError
 from ...messages.overview import FAILED, NO_ALARMS, ApplicationView, Figures, Overview, Problem, ReplicaView, Usage
-from ...messages.releases import MONITORING
 from ...messages.service_names import explain_unknown, require_history, short_name
 from ..fleetctl.table import render, to_json
 from .context import Context
@@ -233,6 +232,8 @@ def ls_command(context: Context) -> int:
 
 
 def history_command(context: Context) -> int:
+    from ...messages.releases import MONITORING  # it would take a quarter of the time of ps to load
+
     state = require_history(context.cluster.state(context.name))
     history = state.removed or state.application
     records = [
