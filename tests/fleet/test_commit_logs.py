@@ -171,6 +171,39 @@ def test_only_a_database_that_can_commit_nothing_on_a_silent_machine_starts_earl
     assert web_seconds > GRACE - 0.5
 
 
+def test_a_machine_that_returns_after_the_early_failover_starts_nothing_and_releases_no_commit(database):
+    runs_elsewhere, cluster = deploy_with_uploads(database, True, ""), database.cluster
+    holder = cluster.machines[0]
+
+    async def return_early():
+        await holder.die()
+        await wait_async("db", SECONDS, lambda: runs_elsewhere("db"))
+        assert not runs_elsewhere("web")
+        holder.build()
+        await cluster._boot(holder)
+        await wait_async("web", SECONDS, lambda: runs_elsewhere("web"))
+        await asyncio.sleep(GRACE)
+
+    cluster.run(return_early())
+    assert (dict(holder.systemd.starts), "a" in database.awaited) == ({}, True)
+
+
+def test_a_new_replica_waits_for_the_fence_of_those_that_share_its_volume(database):
+    runs_elsewhere, cluster = deploy_with_uploads(database, True, ""), database.cluster
+
+    async def add_replica():
+        await cluster.machines[0].die()
+        await wait_async("db", SECONDS, lambda: runs_elsewhere("db"))
+        options = (await cluster.api.unit_view("shop-web@1.service")).unit.options
+        assert await cluster.api.put_unit("shop-web@2.service", options, "launched", None)
+        others = cluster.machines[1:]
+        await wait_async("it", SECONDS, lambda: any("shop-web@2.service" in one.systemd.active for one in others))
+        await asyncio.sleep(1)
+        return runs_elsewhere("web")
+
+    assert cluster.run(add_replica())
+
+
 def test_a_database_that_shares_a_volume_or_has_another_one_waits_for_the_fence():
     users = {"alone": ["a"], "shared": ["b", "sidecar"], "data": ["c"], "dumps": ["c"], "uploads": ["web"]}
     assert list_cut_off(users, ["alone", "shared", "data"]) == {"a"}

@@ -16,7 +16,7 @@ import logging
 import math
 import secrets
 import time
-from collections.abc import Awaitable, Callable, Collection, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -396,7 +396,14 @@ class LeaderLoop:
             soonest = min(soonest or left, left)
         if waiting and soonest < math.inf:
             self._wake_in(soonest)
-        return waiting
+        return self._list_sharing(waiting) | waiting
+
+    def _list_sharing(self, waiting: Mapping[str, str]) -> dict[str, str]:
+        """Return the units that write to a waiting one's volume, which a database's failover may have moved early."""
+        units = self.records.units
+        held = (units[name] for name in waiting if name in units and units[name].needs.standby)
+        reasons = {volume: waiting[unit.name] for unit in held for volume in unit.needs.data if unit.writes(volume)}
+        return {name: why for volume, why in reasons.items() for name, unit in units.items() if unit.writes(volume)}
 
     def note_cut_off(self, machine: str, units: Collection[str]) -> None:
         """Let databases start elsewhere at once, as they can commit nothing more on their missing machine."""
