@@ -3,18 +3,21 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A standby machine gives Debian's PostgreSQL as of a second. Its snapshots are copies, made by a script."""
 
+import signal
 import time
 from dataclasses import replace
 
 import pytest
-from test_postgres_stream import SHOP, VOLUME, pair, template  # noqa: F401 (fixtures)
+from support.wait import wait
+from test_postgres_stream import SECONDS, SHOP, VOLUME, pair, template  # noqa: F401 (fixtures)
 
+from flotilla.messages.data_calls import MeasureLog
 from flotilla.messages.errors import CtlError
 from flotilla.messages.protection import LOG, RestoredVolume, RestorePlan, SavedVolume
 from flotilla.messages.volume_calls import DropSnapshots, SurveyWindows
 from flotilla.messages.volumes import StoredSnapshot, Volume
 from flotilla.node import pool, received_logs, recovery_windows, snapshot_tasks, staging, volume_tasks
-from flotilla.node.databases import postgres_wal
+from flotilla.node.databases import postgres_wal, wal_records
 from flotilla.node.recovery_windows import KEPT_SECONDS, Stretch, choose_expired
 
 pytestmark = pytest.mark.root
@@ -86,6 +89,53 @@ def end_second():
     second = int(time.time())
     time.sleep(second + 1.01 - time.time())
     return second
+
+
+def test_a_failover_reads_only_the_records_that_were_not_checked_on_arrival(standby, monkeypatch):
+    def fail_over():
+        (snapshot,) = pool.read_snapshots(SHOP)
+        received_logs.add_to_copy(snapshot, pair.copy(snapshot.path / VOLUME), [VOLUME])
+
+    def measure():
+        received_logs.measure(MeasureLog(SHOP, pair.number))
+
+    pair, read_intact, firsts = standby.pair, wal_records.read_intact, []  # noqa: F811
+    monkeypatch.setattr(wal_records, "read_intact", lambda *given: firsts.append(given[1]) or read_intact(*given))
+    monkeypatch.setattr(postgres_wal, "CHECKED_AT_ONCE", 3 << 20)
+    pair.sql("CHECKPOINT")
+    standby.receive_snapshot()
+    pair.sql("INSERT INTO filler SELECT generate_series(1, 20000)")  # a record spans two segments
+    pair.insert(1, segments=4)
+    for _call in range(4):
+        measure()
+    assert len(firsts) == len(set(firsts)) < 4, "it goes on where it was, and rests when nothing is new"
+    pair.insert(1, segments=1)
+    pair.cut_power()
+    received_logs.stop(SHOP)
+    *_earlier, checked, last_checked, unchecked, _partial = postgres_wal.list_segments(pair.log)
+    fail_over()
+    assert last_checked.start < firsts[-1] < last_checked.end
+
+    for segment, finders in ((checked, [fail_over]), (unchecked, [fail_over, measure])):
+        content = segment.path.read_bytes()
+        segment.path.write_bytes(content[:70] + bytes([content[70] ^ 1]) + content[71:])
+        for find in finders:
+            with pytest.raises(CtlError, match=f"is damaged at {postgres_wal.format_position(segment.start + 40)}"):
+                find()
+        segment.path.write_bytes(content)
+    checked.path.unlink()
+    with pytest.raises(CtlError, match="lacks the segment"):
+        fail_over()
+
+
+def test_the_window_of_a_log_goes_on_when_its_stream_is_resumed(standby):
+    pair = standby.pair  # noqa: F811
+    standby.receive_snapshot()
+    pair.signal_receiver(signal.SIGKILL)
+    wait("the break", SECONDS, lambda: not received_logs.is_received(SHOP, pair.number, VOLUME))
+    standby.survey()
+    wait("the stream", SECONDS, lambda: pair.resume(1) or received_logs.is_received(SHOP, pair.number, VOLUME))
+    assert [window.last for window in standby.survey().windows] == [0]
 
 
 def test_each_second_has_its_commits_and_no_later_one(standby, monkeypatch):

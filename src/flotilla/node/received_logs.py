@@ -302,6 +302,17 @@ def list_logs(snapshot: pool.Snapshot, top: Path) -> Iterator[tuple[Path, Origin
         yield folder / volume, origin, top / snapshot.get_folder(volume) / origin.folder
 
 
+def _locate_checked(log: Path) -> Path:
+    return log.with_name(f".checked-{log.name}")
+
+
+def _read_checked(log: Path) -> postgres_wal.Checked:
+    try:
+        return codec.decode(postgres_wal.Checked, json.loads(_locate_checked(log).read_bytes()))
+    except (FileNotFoundError, ValueError):  # nothing is known yet, or a power cut has taken it
+        return postgres_wal.Checked()
+
+
 def add_to_copy(snapshot: pool.Snapshot, copy: Path, required: Collection[str]) -> None:
     """Give a writable copy of a snapshot the logs that continue it. Their receivers must have been stopped.
 
@@ -313,7 +324,8 @@ def add_to_copy(snapshot: pool.Snapshot, copy: Path, required: Collection[str]) 
             is_required = log.name in required
             # the failover states the snapshot's loss for a volume that is not required
             with contextlib.nullcontext() if is_required else contextlib.suppress(CtlError):
-                damage = postgres_wal.find_damage(log, origin.start, data)
+                unchecked = postgres_wal.skip_checked(log, origin.start, data, _read_checked(log))
+                damage = postgres_wal.find_damage(log, unchecked, data)
                 postgres_wal.add_log(log, origin.start, data, None if is_required else damage)
                 if is_required and damage is not None:
                     raise CtlError(f"the log of {log.name} is damaged at {postgres_wal.format_position(damage)}")
@@ -377,8 +389,18 @@ def measure_segments(folder: Path, pattern: str = "*/*") -> list[tuple[float, in
     return found
 
 
+def _check_arrived(snapshot: pool.Snapshot) -> None:
+    """Check what has arrived after a snapshot, so that a failover need not. Raises CtlError for a damage."""
+    with contextlib.suppress(OSError):  # the next snapshot has replaced it, or a segment has just been completed
+        for log, origin, data in list_logs(snapshot, snapshot.path):
+            if (checked := postgres_wal.check_further(log, origin.start, data, known := _read_checked(log))) != known:
+                write_atomic(_locate_checked(log), json.dumps(codec.encode(checked)))
+
+
 def measure(call: calls.MeasureLog) -> int:
     pool.require_room(pool.POOL)
+    for newest in [one for one in pool.read_snapshots(call.application) if one.content.log == call.number][-1:]:
+        _check_arrived(newest)
     snapshots = pool.folder_of(call.application).glob("snapshot-*.json")
     since = max((file.stat().st_mtime for file in snapshots), default=0.0)
     return sum(size for written, size in measure_segments(locate(call.application, call.number)) if written > since)

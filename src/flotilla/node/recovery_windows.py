@@ -44,7 +44,7 @@ class Reach:
 
     :ivar until: it has every acknowledged commit from before this time
     :ivar segments: by volume, the name of the last segment that it had by then
-    :ivar is_final: whether nothing more arrives
+    :ivar is_final: whether nothing more arrives, unless the stream is resumed
     """
 
     until: float = 0.0
@@ -155,11 +155,11 @@ def _find_last_commit(log: Path, start: int, data: Path) -> float:
 def _update_reach(newest: Base, synchronous: int, now: float) -> Reach:
     """Return how far the log of a base reaches, and note that. The other arguments are as in ``SurveyWindows``."""
     known, logs = _read_reach(newest), list(received_logs.list_logs(newest, newest.path))
-    if known.is_final or not logs:
-        return known
     running = [
         received_logs.is_received(newest.content.application, newest.content.log, log.name) for log, *_rest in logs
     ]
+    if not logs or (known.is_final and not any(running)):
+        return known
     if not any(running):
         until = min(_find_last_commit(log, origin.start, data) for log, origin, data in logs)
     elif all(running) and newest.content.log == synchronous:

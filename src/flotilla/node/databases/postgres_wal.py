@@ -9,11 +9,15 @@ own settings and libraries. Containers have written all these files, so no link 
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import stat
 import struct
-from collections.abc import Iterator
+import zlib
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from itertools import takewhile
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
@@ -24,6 +28,8 @@ _SEGMENT = re.compile(r"([0-9A-F]{8})([0-9A-F]{8})([0-9A-F]{8})(\.partial)?")
 # The beginnings of ControlFileData (pg_control.h) and of XLogLongPageHeaderData (xlog_internal.h).
 _CONTROL, _FIRST_PAGE = struct.Struct("=Q32xQ"), struct.Struct("=24xQII")
 _SECTOR = 512
+#: The bytes of a log that one call of :func:`check_further` reads: some seconds of work.
+CHECKED_AT_ONCE = 128 << 20
 # In ControlFileData: the state, with DB_SHUTDOWNED and DB_IN_PRODUCTION.
 _STATE, _SHUT_DOWN, _IN_PRODUCTION = struct.Struct("=16xI"), 1, 6
 
@@ -45,6 +51,18 @@ class Commit(NamedTuple):
 
     time: float
     end: int
+
+
+@dataclass(frozen=True)
+class Checked:
+    """The records from ``first`` up to that at ``last`` were intact in segments with these CRC-32, by their names.
+
+    Records are checked at some 30 MB/s, and these sums fifty times as fast.
+    """
+
+    first: int = 0
+    last: int = 0
+    sums: Mapping[str, int] = field(default_factory=dict)
 
 
 def _open(path: Path) -> BinaryIO:
@@ -157,6 +175,37 @@ def find_damage(log: Path, start: int, data: Path) -> int | None:
     :param start: what :func:`find_start` has returned
     """
     return next((record.start for record in _read_log(log, start, data) if not record.content), None)
+
+
+def check_further(log: Path, start: int, data: Path, known: Checked) -> Checked:
+    """Return what is known after a check of the next complete segments. The receiver may go on meanwhile.
+
+    Raises CtlError if they are damaged.
+    """
+    if not known.first <= (first := find_first(start, data)) <= known.last:
+        known = Checked(first, first)
+    last, complete = known.last, (one for one in list_segments(log) if not one.path.suffix)
+    segments = {one.path.name: one for one in complete if one.end > first and one.start < last + CHECKED_AT_ONCE}
+    if segments.keys() <= known.sums.keys():
+        return known
+    sums = {name: known.sums.get(name) or zlib.crc32(_read(one.path)) for name, one in segments.items()}
+    end = max(one.end for one in segments.values())
+    with contextlib.suppress(FileNotFoundError):  # it reads ahead, into a segment that has just been completed
+        for record in takewhile(lambda record: record.end < end, _read_log(log, last, data)):
+            if not record.content:
+                raise CtlError(f"has a log of {log.name} that is damaged at {format_position(record.start)}")
+            last = record.start
+    return Checked(first, last, sums)
+
+
+def skip_checked(log: Path, start: int, data: Path, known: Checked) -> int:
+    """Return the position from which :func:`find_damage` has to read: all before is as it was when it was checked."""
+    first = reached = find_first(start, data)
+    for segment in (one for one in list_segments(log) if one.end > first and one.path.name in known.sums):
+        if segment.start > reached or zlib.crc32(_read(segment.path)) != known.sums[segment.path.name]:
+            break
+        reached = segment.end
+    return known.last if known.first <= first <= known.last < reached else start
 
 
 def format_position(position: int) -> str:
