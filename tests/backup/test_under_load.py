@@ -12,6 +12,7 @@ from backup.load import UPLOAD_BYTES, deploy, query, uploading
 from support.backup_server import Server
 from support.lab import Lab
 from support.shop_with_data import Shop
+from support.wait import wait
 
 pytestmark = pytest.mark.usefixtures("_with_postgresql")
 # of the services; the receiver of a log comes with its backup
@@ -47,8 +48,9 @@ def test_a_default_backup_stops_nothing(shop: Shop, lab: Lab, server: Server) ->
     restore(shop, saved)
 
     starts = lab.on_all(STARTS)
+    wait("the backup that follows the new log", 180, lambda: len(list_methods(shop)) == 3, pause=2)
     shop.flotilla("backup")
-    assert (list_methods(shop), lab.on_all(STARTS)) == (["snapshot"] * 3, starts), "restored volumes have snapshots"
+    assert (list_methods(shop), lab.on_all(STARTS)) == (["snapshot"] * 4, starts), "restored volumes have snapshots"
     assert set(lab.on_all("cd /var/lib/flotilla; ls -d backup-copies/* pool/*/frozen 2>/dev/null || :").values()) == {
         ""
     }

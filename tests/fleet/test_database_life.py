@@ -170,9 +170,8 @@ def test_a_password_that_is_no_secret_is_refused_until_it_is_accepted(postgres, 
     assert postgres.names == ["set-password"] * 2
 
 
-@pytest.mark.parametrize(("compose", "failure"), [(MIGRATING, ""), (AS_FILE, "no login")], ids=["variable", "file"])
-def test_restored_data_get_the_present_password_before_the_clients_start(postgres, shop, compose, failure):
-    postgres.deploy(compose)
+def set_aside_and_change_password(postgres, shop):
+    """Return the name of data that have the earlier password."""
     time.sleep(1.1)  # secrets have times in whole seconds
     aside = f"shop_data.{format_aside_label(time.time())}"
     record = Volume(aside, "", "shop", used=True, id="1", copy_of="shop_data", label=aside.partition(".")[2])
@@ -181,14 +180,38 @@ def test_restored_data_get_the_present_password_before_the_clients_start(postgre
     shop.ok("volume", "ls")
     time.sleep(1.1)
     shop.ok("secret", "set", "DB_PASSWORD=the second one")
+    return aside
+
+
+@pytest.mark.parametrize(("compose", "failure"), [(MIGRATING, ""), (AS_FILE, "no login")], ids=["variable", "file"])
+def test_restored_data_get_the_present_password_before_the_clients_start(postgres, shop, compose, failure):
+    postgres.deploy(compose)
+    aside = set_aside_and_change_password(postgres, shop)
     postgres.failures["set-password"] = failure
     status, said = shop("restore", "--yes", "--from", aside)
     assert (status, "db-1 does not take its present password" in said) == (bool(failure), bool(failure)), said
-    assert (postgres.names, [*postgres.texts[-1].keys() & {DB, WEB}]) == (["set-password"] * 2, [DB])
+    assert (postgres.names[:2], [*postgres.texts[1].keys() & {DB, WEB}]) == (["set-password"] * 2, [DB])
     assert "DB_PASSWORD" not in said
     wait("the client", SECONDS, lambda: WEB in postgres.list_active(), pause=0.1)
+    wait("another try after a failure", SECONDS, lambda: not list_unset(shop), pause=0.1)
+    assert postgres.names == ["set-password"] * (3 if failure else 2)
+
+
+def list_unset(shop):
+    return shop.cluster.run(shop.cluster.api.volumes.read_records()).get_protection("shop").passwords
+
+
+@pytest.mark.parametrize("command", ["start", "up"])
+def test_data_that_were_restored_for_stopped_services_get_the_password_at_their_start(postgres, shop, command):
+    postgres.deploy()
+    aside = set_aside_and_change_password(postgres, shop)
     shop.ok("stop")
-    assert "secret set --previous DB_PASSWORD" in shop.ok("restore", "--dry-run", "--from", aside)
+    assert "DB_PASSWORD" not in shop.ok("restore", "--yes", "--from", aside)
+    assert (postgres.names, list_unset(shop)) == (["set-password"], {"shop_data": ("DB_PASSWORD",)})
+    shop.ok(command)
+    wait("the password", SECONDS, lambda: not list_unset(shop), pause=0.1)
+    assert postgres.names == ["set-password"] * 2
+    assert command == "start" or WEB not in postgres.texts[-1]
 
 
 def test_an_unchanged_password_is_not_set_and_a_stopped_database_takes_none(postgres, shop):

@@ -108,17 +108,19 @@ def test_a_backup_stands_in_for_the_log_only_when_it_is_asked_for(database, shop
 def uploads(database, shop, monkeypatch):
     """When machines were asked to send their logs, with each call. The target has them from 1005 until 2999."""
     calls, pretend = [], shop.cluster._pretend
-    database.spool = 1
+    database.spool, database.window = 1, RecoveryWindow(1005, 2999, ("shop_data",), 7)
 
     def answer(letter, call):
         if isinstance(call, SpoolLog):
-            database.spool *= bool(call.volumes)
+            database.spool, database.oldest = database.spool * bool(call.volumes), call.oldest
             return database.spool
         if isinstance(call, FindLogWindows):
-            return {"old": RecoveryWindow(1005, 2999, ("shop_data",), 7)}
+            return {"old": database.window}
         if not isinstance(call, ArchiveLogs):
             return pretend(letter, call)
         calls.append((time.monotonic(), call))
+        if call.is_urgent:
+            database.window = replace(database.window, last=int(call.now) - 1)
         window = RecoveryWindow(1005, int(call.now) - 1, ("shop_data",), call.current)
         return ArchiveReport((LogPiece(call.current, 1, call.now),), None if call.known else (window,))
 
@@ -133,12 +135,11 @@ def await_backups(shop, count):
 
 
 @pytest.mark.parametrize("keys", ["", "standby: 1h", "standby: 1h, synchronous: false"])
-def test_the_log_is_sent_twice_a_minute_and_a_new_one_gets_a_backup(database, shop, uploads, monkeypatch, keys):
+def test_the_log_is_sent_twice_a_minute_and_a_new_one_gets_a_backup(database, shop, uploads, keys):
     def read_row():
         (row,) = json.loads(shop.ok("volume", "inspect", "shop_data"))
         return [one["last"] for one in row["recovery_windows"] if one["copy"] == "backup"], row["error"]
 
-    monkeypatch.setattr(operations, "LOG_BACKUP_SECONDS", 20)
     database.deploy(keys + BACKUP)
     number = database.spool
     assert await_backups(shop, 1).log == number
@@ -161,13 +162,38 @@ def test_the_log_is_sent_twice_a_minute_and_a_new_one_gets_a_backup(database, sh
     wait("the end of its spool", 100, lambda: (database.spool, read_row()) == (0, ([], "")), pause=5)
 
 
+def test_a_backup_follows_a_new_log_at_once_unless_that_keeps_happening(database, shop, uploads, monkeypatch):
+    monkeypatch.setattr(operations, "LOG_BACKUPS", 2)
+    database.spool = 0
+    database.deploy(BACKUP)
+    assert await_backups(shop, 1).log == 0
+    database.oldest = None
+    wait("another look for the database", 60, lambda: database.oldest is not None, pause=1)
+    for number in (1, 2):
+        database.spool, begun = number, time.monotonic()
+        assert (await_backups(shop, number + 1).log, time.monotonic() - begun < 60) == (number, True)
+    database.spool = 3
+    wait("three uploads", 200, lambda: sum(call.current == 3 for _time, call in uploads) >= 3, pause=5)
+    assert len(shop.cluster.backups) == 3
+
+
+def test_a_second_that_the_target_lacks_is_sent_for_a_restore(database, shop, uploads):
+    database.deploy(BACKUP)
+    shop.cluster.backups[:] = [replace(await_backups(shop, 1), id="old", time=1000.5)]
+    wait("its window", SECONDS, lambda: read_windows(shop, "shop_data"), pause=1)
+    time.sleep(1.1)  # the second of the backup stands for that
+    second = int(time.time())
+    assert f"its log until {time_text(second)}" in shop.ok("restore", "--dry-run", f"--time=@{second}")
+    shop.ok("restore", "--dry-run", "--time=@2000")
+    assert sum(call.is_urgent for _time, call in uploads) == 1
+
+
 def test_no_log_goes_to_a_target_that_removes_nothing(database, shop, uploads):
     database.deploy("standby: 1h" + BACKUP + ", keep: forever")
     assert (await_backups(shop, 1).log, uploads) == (0, [])
 
 
-def test_a_new_log_brings_about_no_backup_that_stops_services(database, shop, uploads, monkeypatch):
-    monkeypatch.setattr(operations, "LOG_BACKUP_SECONDS", 0)
+def test_a_new_log_brings_about_no_backup_that_stops_services(database, shop, uploads):
     database.deploy(BACKUP + ", stop: true")
     assert await_backups(shop, 1).log == 1
     database.spool = 2
@@ -175,13 +201,18 @@ def test_a_new_log_brings_about_no_backup_that_stops_services(database, shop, up
     assert len(shop.cluster.backups) == 1
 
 
-def test_lost_data_do_not_get_the_commits_that_a_restore_has_undone(database, shop, uploads, staged):  # noqa: F811
+@pytest.mark.parametrize("later", [0, 100], ids=["the backup", "a second of its log"])
+def test_lost_data_do_not_get_the_commits_that_a_restore_has_undone(database, shop, uploads, staged, later):  # noqa: F811
     database.deploy(BACKUP)
-    shop.cluster.backups[:] = [replace(await_backups(shop, 1), id="old")]
-    shop.ok("restore", "--yes")
+    shop.cluster.backups[:] = [backup := replace(await_backups(shop, 1), id="old")]
+    begun, database.spool = int(backup.time), 0
+    database.window = replace(database.window, first=begun, last=begun + 200)
+    shop.ok("restore", "--yes", f"--time=@{begun + later}")
     shop.cluster.volumes["a"].discard("shop_data")
     wait("the loss", SECONDS, lambda: "is gone" in shop.ok("volume", "ls", "--format=json"), pause=1)
-    assert "its log until" not in shop.ok("restore", "--dry-run")
+    said = shop.ok("restore", "--dry-run")
+    assert f"its log until {time_text(begun + later)}" in said if later else "its log until" not in said
+    wait("the end of that log", 100, lambda: database.oldest >= begun, pause=5)
 
 
 def test_an_older_second_and_lost_data_come_from_a_backup_and_its_log(database, shop, uploads, staged):  # noqa: F811

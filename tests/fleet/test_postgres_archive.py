@@ -23,7 +23,7 @@ from flotilla.messages.protection import Backup, RestoredVolume, RestorePlan, Sa
 from flotilla.messages.verdict import Finding, Verdict
 from flotilla.messages.volumes import BACKUP, Volume
 from flotilla.node import log_archive, log_tasks, pool, spools, staging, volume_tasks
-from flotilla.node.databases import postgres, postgres_wal
+from flotilla.node.databases import postgres, postgres_servers, postgres_wal
 
 pytestmark = pytest.mark.root
 
@@ -173,6 +173,31 @@ def test_the_second_of_a_commit_gets_to_the_target_although_no_other_follows(tar
     assert target.upload().pieces[0].until >= second + 1
 
 
+def test_an_idle_log_is_sent_for_a_restore_and_the_next_upload_goes_on_from_there(target, logs, monkeypatch):
+    backup = target.back_up()
+    target.pair.insert(1)
+    end_second()
+    target.upload()
+    idle = end_second()
+    monkeypatch.setattr(log_archive, "PIECE_SECONDS", 0)
+
+    def send():
+        call = ArchiveLogs("", SHOP, backup.log, time.time(), (LogPiece(backup.log),), is_urgent=True)
+        return log_archive.archive(target.repository, call).pieces[0]
+
+    assert send().until >= idle + 1
+    target.pair.insert(2, segments=1)
+    target.spool()
+    send()
+    urgent = send()
+    target.pair.insert(4)
+    end_second()
+    (piece,) = target.upload().pieces
+    assert (piece.since, piece.extents[VOLUME].origin) == (urgent.until, urgent.extents[VOLUME].origin)
+    assert target.open(target.stage(backup, idle)) == ["1"]
+    assert spools.spool_log(SpoolLog(SHOP, (VOLUME,), oldest=9)) == 9, "after a restore"
+
+
 def test_a_spool_ends_by_itself_and_gives_way_to_a_full_disk_and_the_database_keeps_nothing_for_it(target, monkeypatch):
     pair = target.pair  # noqa: F811
     monkeypatch.setattr(spools, "LEAST_ROOM", 1)
@@ -201,6 +226,14 @@ def test_the_repository_of_logs_is_made_only_beside_that_of_the_backups_and_outl
     (tmp_path / "password").write_text("new")
     target.repository.restic("key", "passwd", f"--new-password-file={tmp_path}/password")
     assert log_archive.open_logs(replace(target.repository, environment={"RESTIC_PASSWORD": "new"})).read().pieces == ()
+
+
+def test_a_spool_takes_no_connection_that_a_standby_or_a_dump_needs():
+    settings = {"data_directory": "/d", "config_file": "/d/postgresql.conf", "server_version_num": "170000"}
+    settings |= {"wal_level": "replica", "synchronous_standby_names": "", "unix_socket_directories": "/s", "port": "1"}
+    few, enough = (postgres_servers.Description({**settings, "max_wal_senders": n}, False, [], False) for n in "23")
+    assert "max_wal_senders" in few.find_obstacle(waits=False)
+    assert (few.find_obstacle(waits=True), enough.find_obstacle(waits=False)) == ("", "")
 
 
 def make_piece(since, until, log=7):

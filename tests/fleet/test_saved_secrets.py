@@ -21,7 +21,10 @@ from flotilla.cli.fleetctl.main import main as fleetctl
 from flotilla.etcd import op_delete, op_put
 from flotilla.fleetd.protection.clusters import mark_owners
 from flotilla.fleetd.releases.secrets import SecretStore
+from flotilla.messages.data_calls import FindLogWindows
+from flotilla.messages.database_calls import SetPassword
 from flotilla.messages.protection import Backup, BackupList, SavedVolume
+from flotilla.messages.recovery_windows import RecoveryWindow
 from flotilla.messages.volumes import Volume
 from flotilla.node.backups import choose_expired
 from flotilla.plan.render.files import name_backup_file
@@ -199,6 +202,30 @@ def test_a_new_cluster_needs_only_the_folder_and_the_password(saved: Shop, monke
     assert not saved.cluster.units(), "the folder may have only been meant to say where the backups are"
     assert "another cluster, with core-a, has" in saved.ok("up")
     assert (read_running_password(saved), WEB in saved.cluster.running()) == ("first-db_password", True)
+
+
+def test_on_a_new_cluster_a_database_gets_its_password_as_its_log_may_have_changed_that(saved, monkeypatch) -> None:
+    cluster, answer, pretend, seen = saved.cluster, saved.cluster._answer, saved.cluster._pretend, []
+    cluster.backups[-1] = backup = replace(cluster.backups[-1], id="last", log=7)
+    windows = {"last": RecoveryWindow(int(backup.time), int(backup.time) + 1, ("shop_data",), 7)}
+
+    def note(letter, call, report):
+        if isinstance(call, SetPassword):
+            seen.append((call.unit, call.secrets, any(WEB in one.systemd.active for one in cluster.machines)))
+        return answer(letter, call, report)
+
+    monkeypatch.setattr(cluster, "_answer", note)
+    monkeypatch.setattr(
+        cluster, "_pretend", lambda letter, call: windows if isinstance(call, FindLogWindows) else pretend(letter, call)
+    )
+    forget_cluster(saved)
+    write(saved, db={"expose": ["5432"]})
+    monkeypatch.setenv("BACKUP_PASSWORD", "first-backup_password")
+    assert "and its log until" in saved.ok("restore", "--yes")
+    saved.ok("up")
+    assert seen == [(DB, ("DB_PASSWORD",), False)]
+    saved.ok("up")
+    assert len(seen) == 1
 
 
 def test_a_new_cluster_reaches_an_sftp_target_with_the_keys_of_its_settings(saved: Shop) -> None:

@@ -50,8 +50,7 @@ def test_with_a_backup_alone_a_second_after_a_restart_comes_back(shop, lab, serv
     query(shop, "CREATE TABLE orders AS SELECT generate_series(1, 10) n")
     restore = ("restore", f"--time=@{end_second()}")
     query(shop, "DROP TABLE orders")
-    wait("its upload", SECONDS, lambda: "and its log until" in shop.flotilla(*restore, "--dry-run"), pause=10)
-    shop.flotilla(*restore, "--yes")
+    assert "and its log until" in shop.flotilla(*restore, "--yes"), "the target gets that second for it"
     assert wait("the restored rows", SECONDS, lambda: query(shop, "SELECT count(*) FROM orders")) == "10"
 
 

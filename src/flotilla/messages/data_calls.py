@@ -267,6 +267,7 @@ class SpoolLog(Call[int]):
 
     :ivar number: the least for a new log
     :ivar patience: seconds to wait for a database that does not answer yet
+    :ivar oldest: the least number of a log that may go on
     """
 
     name = "spool-log"
@@ -277,6 +278,7 @@ class SpoolLog(Call[int]):
     volumes: tuple[str, ...] = ()
     number: int = 0
     patience: int = 0
+    oldest: int = 0
 
 
 @dataclass(frozen=True)
@@ -285,6 +287,7 @@ class ArchiveLogs(_UsesRepository, Call[ArchiveReport]):
 
     :ivar current: the number of the log that has every commit from before ``now``; 0 if none has
     :ivar known: the pieces of the last report; None to list the repositories, and remove what no backup needs
+    :ivar is_urgent: whether a restore waits for the current log, which is then sent even if it has got nothing
     """
 
     name = "archive-logs"
@@ -294,6 +297,7 @@ class ArchiveLogs(_UsesRepository, Call[ArchiveReport]):
     current: int
     now: float
     known: tuple[LogPiece, ...] | None = None
+    is_urgent: bool = False
 
 
 @dataclass(frozen=True)

@@ -13,6 +13,8 @@ from .recovery_windows import RecoveryWindow
 
 #: Ends the address of the repository with the logs, after that of the backups. No application's name can have it.
 SUFFIX = "~log"
+#: Seconds after which a log that has got nothing is sent to say so.
+IDLE_SECONDS = 600
 
 
 @dataclass(frozen=True)

@@ -215,6 +215,7 @@ class RestorePlan:
     :ivar with_log: for STANDBY, whether its databases also get the commits that were streamed after the snapshot
     :ivar log: for BACKUP, the number of the log at the target that continues it, or 0
     :ivar until: the second until which its databases get the commits of that log; 0 if they get none
+    :ivar passwords: by volume, the secrets of a database's password that the data may have another value of
     """
 
     origin: str = ""
@@ -235,6 +236,7 @@ class RestorePlan:
     with_log: bool = False
     log: int = 0
     until: int = 0
+    passwords: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
     @property
     def machines(self) -> list[str]:
@@ -379,11 +381,12 @@ class Protection:
     :ivar revision: of this record in etcd, in answers of the API
     :ivar target: the address of the repository that its release names; "" for none
     :ivar unreadable: why ``repository`` could not be read for the last backup
-    :ivar rewound: by the ids of the volumes that have gone back to an earlier backup than the newest, its time
+    :ivar rewound: by the ids of the volumes that have gone back before the end of the newest backup's log, that time
     :ivar tried: the digest of the target and the dumps that the last backup has had
     :ivar windows: the times that its logs give, by the ids of their machines, and as BACKUP at the target
     :ivar log: the number of the one that its databases now write for the target; 0 if they write none
     :ivar log_error: why its log does not get to the target
+    :ivar passwords: those of its restores, for as long as the databases have not got them
     """
 
     application: str
@@ -404,6 +407,7 @@ class Protection:
     windows: Mapping[str, tuple[RecoveryWindow, ...]] = field(default_factory=dict)
     log: int = 0
     log_error: str = ""
+    passwords: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
     @property
     def has_new_target(self) -> bool:

@@ -9,6 +9,7 @@ Each upload supersedes the one before, until a piece is an hour long. So the rep
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import hashlib
 import json
@@ -24,21 +25,31 @@ from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..messages.data_calls import ArchiveLogs, FindLogWindows
 from ..messages.errors import CtlError
-from ..messages.log_archive import SUFFIX, ArchiveReport, Extent, LogPiece, find_window, join_windows, list_current
+from ..messages.log_archive import (
+    IDLE_SECONDS,
+    SUFFIX,
+    ArchiveReport,
+    Extent,
+    LogPiece,
+    find_window,
+    join_windows,
+    list_current,
+)
 from ..messages.protection import Backup, RestorePlan
 from ..messages.recovery_windows import RecoveryWindow
 from . import pool, received_logs, recovery_windows, restic, spools, volume_tasks
 from .databases import postgres_wal
+from .programs import output
 from .restic import Repository
 
-#: Seconds of a log after which a new piece begins, and after which one that has got nothing is sent to say so.
-PIECE_SECONDS, IDLE_SECONDS = 3600, 600
+#: Seconds of a log after which a new piece begins.
+PIECE_SECONDS = 3600
 #: Bytes after which a new piece begins too: the spool keeps all segments of the newest one.
 PIECE_BYTES = 128 << 20
 #: A backup needs its log from its last checkpoint on, which is at most so many seconds older.
 CHECKPOINT_SECONDS = 86400
-# Files in a spool: from when on it has every commit; its state when it was last sent.
-_SINCE, _SENT = ".since", ".sent"
+# Files in a spool: the piece that was last sent, from whose start on it has every commit; its state then.
+_PIECE, _SENT = ".piece", ".sent"
 
 
 def open_logs(backups: Repository) -> Repository:
@@ -73,6 +84,13 @@ def _export(log: Path, first: int, folder: Path, readings: int = recovery_window
     return segments[0].start, segments[-1].start, hashlib.sha256(segments[-1].path.read_bytes()).hexdigest()[:16]
 
 
+def _read_piece(spool: Path) -> LogPiece:
+    try:
+        return codec.decode(LogPiece, json.loads((spool / _PIECE).read_bytes()))
+    except (FileNotFoundError, ValueError):  # none was sent, or a power cut has taken the note before any segment went
+        return LogPiece(int(spool.name))
+
+
 def _make_piece(spool: Path, last: LogPiece, until: float, outgoing: Path) -> LogPiece:
     """Return the piece that follows or supersedes another, after putting its segments into a folder."""
     is_long = any(one.last - one.first >= PIECE_BYTES for one in last.extents.values())
@@ -86,18 +104,20 @@ def _make_piece(spool: Path, last: LogPiece, until: float, outgoing: Path) -> Lo
         extents = {volume: replace(one, origin=last.extents[volume].origin) for volume, one in extents.items()}
         return LogPiece(last.log, last.until if is_full else last.since, until, extents)
     # it is the first, or the target lacks those whose segments have left the spool
-    return LogPiece(last.log, float(note.read_text()) if (note := spool / _SINCE).exists() else 0.0, until, extents)
+    return LogPiece(last.log, _read_piece(spool).since, until, extents)
 
 
 def _send(logs: Callable[[], Repository], spool: Path, last: LogPiece, call: ArchiveLogs) -> LogPiece:
     """Return the newest piece of a spool, after sending what the last one lacks, and remove the segments before it."""
+    if call.known is not None:  # the caller knows nothing of an urgent upload
+        last = max(last, _read_piece(spool), key=lambda piece: piece.until)
     written = max((moment for moment, _size in received_logs.measure_segments(spool)), default=0.0)
     state = f"{written} {last.log == call.current}"
     is_sent = last.id and (note := spool / _SENT).exists() and note.read_text() == state
     if last.log == call.current:
         until = call.now
         # a piece gives only whole seconds, so another follows one from the second of a commit
-        if is_sent and written < int(last.until) and until < last.until + IDLE_SECONDS:
+        if is_sent and written < int(last.until) and until < last.until + IDLE_SECONDS and not call.is_urgent:
             return last
     elif is_sent:
         return last
@@ -113,7 +133,8 @@ def _send(logs: Callable[[], Repository], spool: Path, last: LogPiece, call: Arc
             last = replace(piece, id=logs().save_tagged({one: outgoing / one for one in piece.extents}, tag, last.id))
         finally:
             shutil.rmtree(outgoing)
-        write_atomic(spool / _SINCE, str(last.since))
+        write_atomic(spool / _PIECE, json.dumps(codec.encode(last)))
+        output("sync", str(spool / _PIECE), str(spool))
         for volume, extent in last.extents.items():
             postgres_wal.trim_before(spool / volume, extent.first)
     write_atomic(spool / _SENT, state)
@@ -133,7 +154,8 @@ def _tidy(logs: Repository, backups: restic.Listing) -> list[LogPiece]:
 def archive(repository: Repository, call: ArchiveLogs) -> ArchiveReport:
     os.nice(10)
     logs = functools.cache(lambda: open_logs(repository))
-    with volume_tasks.supersede(f"archive of {received_logs.check_name(call.application)}"):
+    subject = f"archive of {received_logs.check_name(call.application)}"
+    with contextlib.nullcontext() if call.is_urgent else volume_tasks.supersede(subject), received_logs.locked(subject):
         listing, known = None, list(call.known or ())
         if call.known is None:
             listing = repository.read()

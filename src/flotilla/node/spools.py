@@ -108,13 +108,13 @@ def _start(spool: Path, server: Server, room: int) -> None:
 def _provide(call: SpoolLog, servers: Sequence[Server], newest: Path | None, room: int) -> Path:
     """Return a spool whose receivers run: the newest, or a new one if that would have a gap."""
     is_same = newest and {file.stem for file in newest.glob("*.json")} == {server.volume for server in servers}
-    if newest and is_same and all(_can_go_on(newest, server) for server in servers):
+    if newest and is_same and int(newest.name) >= call.oldest and all(_can_go_on(newest, one) for one in servers):
         for server in (one for one in servers if not relays.is_running(_locate_relay(newest, one.volume))):
             _start(newest, server, room)
         return newest
     if newest:
         _stop(newest)
-    spool = SPOOLS / call.application / str(max(call.number, int(newest.name) + 1 if newest else 0))
+    spool = SPOOLS / call.application / str(max(call.number, call.oldest, int(newest.name) + 1 if newest else 0))
     with contextlib.ExitStack() as on_failure:
         on_failure.callback(remove, spool)
         for server in servers:

@@ -26,7 +26,7 @@ from .work import Worker, WorkError, read_current
 UPLOAD_SECONDS = 30.0
 #: Seconds between two listings, with their removals; and while the log leads nowhere from the newest backup.
 LISTING_SECONDS, EARLY_LISTING_SECONDS = 3600.0, 300.0
-#: Seconds between two looks for a database in an application that has no log.
+#: Seconds between two looks for a database in an application that has no log, and is older than that.
 SEARCH_SECONDS = 600.0
 #: The first protocol whose machines have spools.
 _SINCE = 6
@@ -47,13 +47,23 @@ def _list_holders(records: ClusterRecords, application: str) -> dict[str, tuple[
     return {machine: tuple(one.name for one in own if one.machine == machine) for machine in machines}
 
 
+def list_spool_calls(records: ClusterRecords, application: str, patience: int = 0) -> Iterator[tuple[str, SpoolLog]]:
+    """Yield the id of each machine that could have an application's log, with its call.
+
+    No log goes on across a restore, as the records have the second at which it ends for the restored data.
+    """
+    oldest = int(records.get_protection(application).restored)
+    for machine, volumes in _list_holders(records, application).items():
+        yield machine, SpoolLog(application, volumes, int(time.time()), patience, oldest)
+
+
 async def spool_log(worker: Worker, application: str, patience: int = 0) -> tuple[str, int]:
     """Return the id of the machine and the number of a log that has all commits until now, or ("", 0).
 
     Raises WorkError.
     """
-    for machine, volumes in _list_holders(worker.leader.records, application).items():
-        if number := await worker.call(machine, SpoolLog(application, volumes, int(time.time()), patience)):
+    for machine, call in list_spool_calls(worker.leader.records, application, patience):
+        if number := await worker.call(machine, call):
             return machine, number
     return "", 0
 
@@ -108,7 +118,8 @@ class LogArchives:
         for name, record in self._leader.records.protections.items():
             has_log = record.log or record.log_error or BACKUP in record.windows
             if has_log or (record.backup and record.backup_due):
-                rest = UPLOAD_SECONDS if has_log or (record.backup and record.backup.log) else SEARCH_SECONDS
+                is_new = abs(time.time() - record.since) < SEARCH_SECONDS  # its database may be starting
+                rest = UPLOAD_SECONDS if has_log or is_new or (record.backup and record.backup.log) else SEARCH_SECONDS
                 made = record.backup and record.backup.time
                 yield ("archive", name), ("archive", name, made, rest), rest, partial(self._archive, name)
 

@@ -54,7 +54,8 @@ def _judge_backup(volume: Volume, record: Protection, verified: Mapping[str, Ver
         return 0, failure or f"its last backup is not proved, as {saved.doubt}"
     if record.backup.local_to == volume.machine:
         return 0, failure or "its backups are on its own machine: give backup a target elsewhere"
-    return record.rewound.get(volume.id, record.backup.time), failure or record.warning or record.log_error
+    saved_at = min(record.rewound.get(volume.id, record.backup.time), record.backup.time)
+    return saved_at, failure or record.warning or record.log_error
 
 
 def _describe_risk(status: VolumeStatus) -> str:

@@ -25,7 +25,7 @@ from ...messages.volumes import STANDBY_RETRY, UNCHECKED, VOLUME_NAME, Marker, V
 from ...runtime.tasks import cancel_and_wait
 from ..leader.conflicts import Activity, judge
 from ..leader.loop import LeaderLoop
-from . import window_upkeep
+from . import passwords, window_upkeep
 from .commit_logs import CommitLogs
 from .inventory import list_global_data
 from .kept_copies import is_snapshot
@@ -118,6 +118,7 @@ class VolumeUpkeep:
             yield from self._logs.list_work(users)
             yield from window_upkeep.list_work(self._worker, users)
         yield from self._archives.list_work()
+        yield from passwords.list_work(self._worker)
         yield from self._list_written_work()
         yield from self._list_inventory_work()
         for key, volume in list(records.volumes.items()):

@@ -317,11 +317,13 @@ async def make_backup(run: Run) -> None:
     unpruned = await run.worker.call(min(calls), CommitBackup(file, run.token, backup, keep_from))
     warning = "; ".join(filter(None, (lack, unpruned)))
     ended = {kind: one for kind, one in run.record.ended.items() if kind != CHECK or address == run.record.repository}
-    await run.change(
-        lambda record: replace(
-            record, backup=backup, repository=address, warning=warning, ended=ended, rewound={}, tried=tried
-        )
-    )
+
+    def note(record: Protection) -> Protection:
+        """A record that still had the log from before would bring about another backup."""
+        record = replace(record, backup=backup, repository=address, warning=warning, log=log or record.log)
+        return replace(record, ended=ended, rewound={}, tried=tried)
+
+    await run.change(note)
     names = ", ".join(sorted({one.name for one in backup.volumes}))
     result = [f"The backup of {time_text(backup.time)} is in {address}: {names} ({size_text(backup.size)})."]
     result += [f"warning: it is on the disk of {run.records.host_name(backup.local_to)}, and lost with it"] * bool(

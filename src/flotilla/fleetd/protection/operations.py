@@ -27,6 +27,7 @@ from ...runtime.tasks import cancel_and_wait
 from ...spec.deployment import Deployment
 from ...spec.protection import NEVER
 from ..data.migrations import has_stopped_service, list_pending
+from ..data.passwords import list_waiting
 from ..data.users import Users
 from ..data.volume_store import Ask
 from ..data.work import Worker, WorkError, read_current
@@ -52,8 +53,8 @@ RETRY = {BACKUP: 300.0, STOP: 3600.0, CHECK: 86400.0, MIGRATE: 300.0}
 REMOVAL_RETRY = 60.0
 #: Seconds after a first release, or a change of the leader as in an upgrade, without an unasked verification.
 SETTLE_SECONDS = 3600.0
-#: The least seconds between the end of a backup and one that a new log brings about.
-LOG_BACKUP_SECONDS = 900.0
+#: A backup follows a new log at once; after so many of them in an hour, so many seconds after the last backup.
+LOG_BACKUPS, LOG_BACKUP_SECONDS = 3, 900.0
 #: ``Protection.tried`` before the first backup.
 UNTRIED = "-"
 
@@ -138,6 +139,8 @@ class Operations:
         self._store, self._admission = store, Admission(store, self._ask_machines)
         self._schedules: dict[str, tuple[str, Schedule]] = {}
         """By application, with the token of the release that each is of."""
+        self._log_backups: dict[str, list[float]] = {}
+        """By application, when the backups of the last hour were begun that new logs have brought about."""
         self._leads_since = 0.0
         self._works: Mapping[str, Callable[[Run], Awaitable[None]]] = {
             BACKUP: backup.make_backup,
@@ -298,7 +301,7 @@ class Operations:
         """Return when each kind of operation is due next, the most urgent kind first."""
         records, name = self._leader.records, record.application
         can_migrate = list_pending(records, name) and not (
-            has_stopped_service(records, name) or awaits_data(records, name)
+            has_stopped_service(records, name) or awaits_data(records, name) or any(list_waiting(records, name))
         )
         due = {MIGRATE: 0.0} if can_migrate else {}
         for kind, event in schedule.events.items():
@@ -336,8 +339,10 @@ class Operations:
         record = replace(record, backup_due=due.get(BACKUP, 0))
         is_first = due.get(BACKUP, 0) > now and needs_first_backup(records, record, schedule)
         due |= {BACKUP: 0.0} if is_first else {}
-        if BACKUP in due and needs_backup_for_log(records, record, schedule):
-            due[BACKUP] = min(due[BACKUP], find_base(record, BACKUP, now) + LOG_BACKUP_SECONDS)
+        recent = [begun for begun in self._log_backups.get(name, ()) if now - 3600 < begun <= now]
+        if is_for_log := BACKUP in due and needs_backup_for_log(records, record, schedule):
+            pause = LOG_BACKUP_SECONDS * (len(recent) >= LOG_BACKUPS)
+            due[BACKUP] = min(due[BACKUP], find_base(record, BACKUP, now) + pause)
         releases = records.applications[name].releases if name in records.applications else ()
         times = {kind: delay_retry(record, kind, moment) for kind, moment in due.items()}
         # the release may have mended what has made the last one fail
@@ -351,5 +356,8 @@ class Operations:
             record = record if judge_operation(records, operation).obstacle else begin(record, operation)
         if record != stored and stored == records.get_protection(name):
             # the next application is judged with this operation
-            await self._leader.await_write(write_protection(self._worker.etcd, records, record, [self._leader.guard]))
+            write = write_protection(self._worker.etcd, records, record, [self._leader.guard])
+            is_begun = await self._leader.await_write(write) and record.operation != stored.operation
+            if is_begun and is_for_log and kind == BACKUP:
+                self._log_backups[name] = [*recent, now]
         return min((moment for moment in times.values() if moment > now), default=math.inf)

@@ -6,17 +6,19 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
-from ...messages.data_calls import FindLogWindows
-from ...messages.log_archive import join_windows
+from ...messages.data_calls import ArchiveLogs, FindLogWindows, SpoolLog
+from ...messages.log_archive import IDLE_SECONDS, LogPiece, join_windows
 from ...messages.machine_requests import MachineRequest
 from ...messages.protection import LOG, Backup, RestorePlan, SavedVolume
 from ...messages.recovery_windows import RecoveryWindow
 from ...messages.times import time_text
 from ...messages.volume_calls import SurveyWindows
 from ...messages.volumes import StoredSnapshot
+from ..data.log_archive import list_spool_calls
 from ..data.log_records import describe_situation, get_log, list_windows
 from ..data.users import Users
 from ..data.volume_store import Ask
@@ -31,13 +33,13 @@ def has_log(records: ClusterRecords, application: str) -> bool:
     return bool(is_streamed or list_windows(records, application))
 
 
-def _explain(databases: Sequence[str], volumes: Iterable[str], second: int, kind: str, time: float) -> str:
-    hours, seconds = divmod(max(second - int(time), 0), 3600)
+def _explain(databases: Sequence[str], volumes: Iterable[str], second: int, kind: str, taken: float) -> str:
+    hours, seconds = divmod(max(second - int(taken), 0), 3600)
     age = f"{hours} h {seconds // 60} min" if hours else f"{seconds // 60} min {seconds % 60} s"
     others = ", ".join(sorted({*volumes}.difference(databases)))
     return (
         f"PostgreSQL in {', '.join(databases)} is as of {time_text(second)}. All other files"
-        f"{others and f', and so {others},'} are from the {kind} of {time_text(time)}, which is {age} older."
+        f"{others and f', and so {others},'} are from the {kind} of {time_text(taken)}, which is {age} older."
     )
 
 
@@ -81,6 +83,19 @@ class Search:
             self.windows += (report := answer.get(SurveyWindows)).windows
             found += [_describe(machine, report.base, report.volumes, call.second)] if report.base else []
         return max(found, key=lambda copy: copy.plan.snapshot, default=None)
+
+    async def send_log(self, settings: str, second: int) -> None:
+        """Bring the log at the target up to date, if that may lack a second."""
+        name, now = self.application, time.time()
+        record = self.records.get_protection(name)
+        is_sent = record.log and record.backup and record.backup.log == record.log and not record.has_new_target
+        is_late = is_sent and now - 2 * IDLE_SECONDS < second < now
+        for machine, spool in list_spool_calls(self.records, name) if is_late else ():
+            report = await self.ask(machine, MachineRequest.of(spool))
+            if not report.failure and report.get(SpoolLog) == record.log:
+                call = ArchiveLogs(settings, name, record.log, now, (LogPiece(record.log),), is_urgent=True)
+                report = await self.ask(machine, MachineRequest.of(call))
+            self.failures += [f"{self.records.host_name(machine)}: {report.failure}"] * bool(report.failure)
 
     async def ask_target(
         self, readers: Iterable[str], settings: str, backups: Sequence[Backup]

@@ -37,7 +37,7 @@ from ...plan.saved_secrets import Choice, SavedSecrets
 from ...spec.deployment import Deployment
 from ...store.files import FileError, FileStore
 from ...store.keys import Keys
-from ...store.model import LAUNCHED, RecordError, encode_record
+from ...store.model import RecordError, encode_record
 from ..data.users import RefusedError
 from ..data.volume_store import Ask, VolumeStore
 from ..data.window_upkeep import make_survey
@@ -49,7 +49,7 @@ from ..releases.store import ReleaseStore
 from . import clusters, points_in_time, restore_plan, returning_secrets
 from .changed_secrets import judge_secrets
 from .restore_plan import Copy
-from .restored_databases import find_passwords
+from .restored_databases import find_passwords, list_saved_passwords
 
 #: How many machines try to read a repository before that counts as impossible.
 READERS = 2
@@ -171,6 +171,8 @@ class Requests:
             return None
         own = [one for one in listing.backups if one.is_own is not False]
         backups = own if own and own[0].time < second else listing.backups
+        if not request.settings or request.settings == deployment.backup_settings:
+            await search.send_log(settings, second)
         for backup, window in reversed(
             await search.ask_target(_list_readers(records, name, request.machine), settings, backups)
         ):
@@ -182,7 +184,10 @@ class Requests:
     async def _find_backup(
         self, records: ClusterRecords, request: OperationRequest, deployment: Deployment, settings: str
     ) -> Copy:
-        """Lost data come back with their log. Who replaces sound ones wants an earlier state."""
+        """Lost data come back with their log, as far as no restore has undone it.
+
+        Who replaces sound ones wants an earlier state.
+        """
         name, listing = deployment.name, await self._list(records, deployment, settings, request.machine)
         until = request.until or restore_plan.choose_time(records, name, listing)
         newest = records.get_protection(name).backup
@@ -190,18 +195,22 @@ class Requests:
         backup = next(one for one in reversed(listing.backups) if one.time == copy.plan.time)
         if request.log_until:
             return points_in_time.add_log(copy, backup, request.log_until)
-        if request.origin or not backup.log or int(request.until) == int(backup.time):
+        if request.origin or not backup.log or int(until) == int(backup.time):
             return copy
         if request.until:  # as on a new cluster, which knows of no log
             return await self._find_second(records, request, deployment, settings) or copy
         own = [one for one in records.volumes.values() if one.application == name and not one.copy_of]
-        if until or (own and not any(restore_plan.is_lost(one, records) for one in own)):
+        if own and not any(restore_plan.is_lost(one, records) for one in own):
             return copy
         search = points_in_time.Search(self._ask, records, name)
-        for _backup, window in await search.ask_target(
-            _list_readers(records, name, request.machine), settings, [backup]
+        # a second from while that backup was made comes from the one before
+        earlier = [one for one in listing.backups if until and one.log == backup.log and one.time < backup.time]
+        for found, window in reversed(
+            await search.ask_target(_list_readers(records, name, request.machine), settings, [*earlier[-1:], backup])
         ):
-            return points_in_time.add_log(copy, backup, window.last, window.volumes)
+            if window.first <= (second := min(int(until) or window.last, window.last)):
+                copy = restore_plan.choose_backup(listing, replace(request, until=found.time), settings, newest)
+                return points_in_time.add_log(copy, found, second, window.volumes)
         warnings = tuple(f"the commits since that backup stay lost, as {text}" for text in search.failures)
         return replace(copy, plan=replace(copy.plan, warnings=warnings))
 
@@ -280,9 +289,12 @@ class Requests:
         if not (files := self._files):
             return restore
         plan, choice, doubt = restore.plan, Choice(), ""
+        is_mixed = any(machine.protocol != PROTOCOL for machine in records.presence.values())
         history = records.applications.get(plan.application, Application(plan.application))
         try:
-            if (saved := await self._read_saved(files, plan)).secrets:
+            saved = await self._read_saved(files, plan)
+            undeployed = {} if release.description else list_saved_passwords(saved, plan)
+            if saved.secrets:
                 known = (await SecretStore(files).read(plan.application))[0]
                 # the log has the change of a password that was set after the backup
                 newer = {name for name, secret in known.secrets.items() if plan.time < secret.time <= plan.until}
@@ -290,8 +302,8 @@ class Requests:
                 volumes = [restored.volume.name for restored in plan.volumes]
                 choice = saved_secrets.choose(saved, known, release, volumes, plan.is_foreign)
             passwords = await find_passwords(SecretStore(files), release, replace(plan, secrets=choice.returning))
-            running = {unit.mark("Service") for unit in records.units.values() if unit.desired == LAUNCHED}
-            cured = {name for service in running & passwords.keys() for name in passwords[service] if not plan.left}
+            plan = replace(plan, passwords=passwords or undeployed)
+            cured = {name for names in passwords.values() for name in names if not is_mixed}  # older leaders set none
             choice = replace(
                 choice,
                 staying=tuple(name for name in choice.staying if name not in cured),
@@ -303,7 +315,7 @@ class Requests:
         except (FileError, RecordError) as error:  # that must not keep the data from coming back
             warnings = [f"it is not known whether passwords have changed since these data were saved: {error}"]
             doubt = "their secrets could not be read" if plan.saved_release else ""
-        if choice.returning and any(machine.protocol != PROTOCOL for machine in records.presence.values()):
+        if choice.returning and is_mixed:
             raise RefusedError(
                 f"{choice.returning[0]} has to go back too, and not all machines can do that yet: finish site.yml"
             )

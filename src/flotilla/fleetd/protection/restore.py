@@ -25,6 +25,7 @@ from ...messages.volume_calls import EnterPool
 from ...messages.volumes import advise_on_loss, format_aside_label
 from ...store.model import Unit
 from ..data.migrations import list_pending
+from ..data.passwords import set_passwords
 from ..data.reach import add_dependants
 from ..data.users import RefusedError, Users
 from ..data.volume_store import VolumeStore, write_records
@@ -155,7 +156,7 @@ async def restore(run: Run, secrets: ReturningSecrets) -> None:
             await run.note(progress="Setting the secrets of that backup")
             await secrets.apply(run.worker, plan, run.token)
             await run.read_release()
-        await run.start_services(not plan.left, partial(secrets.set_passwords, run.worker, run.release, plan))
+        await run.start_services(not plan.left, partial(set_passwords, run.worker, run.name, run.release))
     except WorkError as error:
         raise WorkError(f"{error}{await _advise_on_return(run, plan, label)}") from None
     if plan.left:

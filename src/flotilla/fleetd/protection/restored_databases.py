@@ -5,33 +5,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from fnmatch import fnmatchcase
 
-from ...messages.database_calls import ReadMajors, SetPassword
+from ...messages.database_calls import ReadMajors
 from ...messages.machine_requests import MachineRequest
 from ...messages.protection import RestorePlan
 from ...messages.releases import Release
-from ...messages.service_names import name_replica, short_name
-from ...plan.data import own_data
-from ...plan.databases import may_be_server
-from ...plan.saved_secrets import list_variables
+from ...messages.service_names import short_name
+from ...plan.saved_secrets import SavedSecrets, list_variables
 from ...spec import secret_uses
-from ...spec.deployment import Deployment
-from ...spec.service import Service
-from ...store.files import name_secrets_file
 from ...store.model import LAUNCHED, Unit
+from ..data.passwords import list_servers
 from ..data.work import Worker, WorkError
 from ..releases.secrets import SecretStore
-
-
-def _list_servers(release: Release, volume: str) -> Iterator[Service]:
-    """Yield the services that may be the PostgreSQL of a volume."""
-    for service in (Deployment.from_json(release.description) or Deployment("")).services:
-        patterns = (name.replace("%i", "*") for name in own_data(service))
-        if may_be_server(service, release.images) and any(fnmatchcase(volume, pattern) for pattern in patterns):
-            yield service
 
 
 async def check_versions(worker: Worker, release: Release, plan: RestorePlan, units: Sequence[Unit]) -> None:
@@ -39,7 +27,7 @@ async def check_versions(worker: Worker, release: Release, plan: RestorePlan, un
     running = {unit.mark("Service") for unit in units if unit.desired == LAUNCHED}
     for restored in plan.volumes:
         volume, machine = restored.volume.name, restored.volume.machine
-        servers = {one.pinned_image or one.image: one for one in _list_servers(release, volume) if one.name in running}
+        servers = {one.pinned_image or one.image: one for one in list_servers(release, volume) if one.name in running}
         if not servers:
             continue
         call = ReadMajors(tuple(servers), (), plan.select(machine))
@@ -56,36 +44,32 @@ async def check_versions(worker: Worker, release: Release, plan: RestorePlan, un
 
 
 async def find_passwords(store: SecretStore, release: Release, plan: RestorePlan) -> dict[str, tuple[str, ...]]:
-    """Return by service the secrets of each server's password, if its restored data may have another one.
+    """Return by volume the secrets of each server's password, if its restored data may have another one.
 
     That of a backup comes back with it, unless a log goes on from there. Raises FileError.
     """
-    servers = {one.name: one for restored in plan.volumes for one in _list_servers(release, restored.volume.name)}
-    if not (plan.second and servers.keys() & release.secrets.keys()):
+    servers = [(one.volume.name, server) for one in plan.volumes for server in list_servers(release, one.volume.name)]
+    if not (plan.second and any(server.name in release.secrets for _volume, server in servers)):
         return {}
     known, templates, found = (await store.read(plan.application))[0], await store.read_templates(release), {}
     newer = {name for name, secret in known.secrets.items() if secret.time >= plan.second} - {*plan.secrets}
-    for name in servers.keys() & templates.keys():
-        server, template = servers[name], templates[name]
-        path = (await store.read_variables(server)).get("POSTGRES_PASSWORD_FILE")
+    for volume, server in (one for one in servers if one[1].name in templates):
+        template, path = templates[server.name], (await store.read_variables(server)).get("POSTGRES_PASSWORD_FILE")
         files = (file for own in template.services for file in own.project_files if file.target == path)
         in_file = replace(template, services=[], trees={file.tree: template.trees[file.tree] for file in files})
-        used = release.secrets.get(name, ())
+        used = release.secrets.get(server.name, ())
         secrets = {one for one in used if "POSTGRES_PASSWORD" in list_variables(server, templates, one)}
         secrets |= secret_uses.list_used(in_file)
         if secrets and (plan.until or secrets & newer):
-            found[name] = tuple(sorted(secrets))
+            found[volume] = tuple(sorted(secrets))
     return found
 
 
-async def set_passwords(worker: Worker, passwords: Mapping[str, tuple[str, ...]], started: Sequence[str]) -> None:
-    """Give the servers among units that are up the passwords that their services have. Raises WorkError."""
-    records = worker.leader.records
-    for machine, name in sorted(key for key in records.assigns if key[1] in started and key[1] in records.units):
-        unit = records.units[name]
-        if unit.claims.container and (secrets := passwords.get(unit.mark("Service"))):
-            try:
-                await worker.call(machine, SetPassword(name, name_secrets_file(unit.application), secrets))
-            except WorkError as error:
-                replica = name_replica(unit.application, name)
-                raise WorkError(f"the database {replica} does not take its present password: {error}") from None
+def list_saved_passwords(saved: SavedSecrets, plan: RestorePlan) -> dict[str, tuple[str, ...]]:
+    """Return the same for an application that is not deployed, by what its backup says of its databases."""
+    found = dict[str, tuple[str, ...]]()
+    for name, entry in sorted(saved.secrets.items()) if plan.until else ():
+        for volume in (restored.volume.name for restored in plan.volumes if entry.is_of_database):
+            if any(fnmatchcase(volume, pattern.replace("%i", "*")) for pattern in entry.volumes):
+                found[volume] = (*found.get(volume, ()), name)
+    return found

@@ -7,14 +7,13 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
 
 from ...common import codec
 from ...messages.data_calls import ReadSecrets
 from ...messages.errors import VersionError
 from ...messages.protection import RestorePlan
-from ...messages.releases import Release
 from ...plan import saved_secrets
 from ...plan.errors import PlanError
 from ...plan.saved_secrets import Choice, SavedSecrets
@@ -29,7 +28,6 @@ from ..data.work import Worker, WorkError
 from ..releases.admission import Admission, AskMachines
 from ..releases.secrets import SecretStore
 from ..releases.store import ClusterView, ConflictError, ReleaseStore
-from .restored_databases import find_passwords, set_passwords
 
 
 def make_call(plan: RestorePlan) -> ReadSecrets:
@@ -124,13 +122,6 @@ class ReturningSecrets:
         ended = (await self._store.application(name)).release(status.number)
         if ended and ended.has_failed:
             raise WorkError(f"{ended.message.rstrip('.')}: see 'flotilla -p {name} logs'")
-
-    async def set_passwords(self, worker: Worker, release: Release, plan: RestorePlan, started: Sequence[str]) -> None:
-        """Give the restored databases among units that are up their present passwords. Raises WorkError."""
-        try:
-            await set_passwords(worker, await find_passwords(self._secrets, release, plan), started)
-        except FileError as error:
-            raise WorkError(f"it is not known whether the databases have their passwords: {error}") from None
 
     async def apply(self, worker: Worker, plan: RestorePlan, token: str) -> None:
         """Set the secrets of a restore whose data are in place, and give them to the services. Raises WorkError."""

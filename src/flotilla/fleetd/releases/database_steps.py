@@ -20,6 +20,7 @@ from ...messages.volumes import Volume, format_aside_label
 from ...store.files import name_secrets_file
 from ...store.model import LAUNCHED, LOADED
 from ..data.migrations import find_settled_release
+from ..data.passwords import set_passwords
 from ..data.users import Users
 from ..data.volume_store import VolumeStore
 from ..data.work import Worker, WorkError
@@ -154,7 +155,7 @@ class DatabaseSteps:
         name = name_replica(self.application, upgrade.unit)
         return Failure(f"The database {name} has failed over to its standby copy of version {upgrade.old.number}")
 
-    async def follow(self, step: Iterable[Action]) -> Failure | None:
+    async def follow(self, step: Collection[Action]) -> Failure | None:
         """Do what is due once the units of a step are up, before any client's turn."""
         started = {action.name for action in step if action.state == LAUNCHED}
         upgraded = started.intersection(upgrade.unit for upgrade in self.release.upgrades)
@@ -164,6 +165,11 @@ class DatabaseSteps:
             for upgrade in (upgrade for upgrade in self.release.upgrades if upgrade.unit in upgraded):
                 if failure := await self._await_standby_copy(upgrade):
                     return failure
+        try:  # one that runs on is left to the upkeep, so that its failure blocks no release of other services
+            changed = {action.name for action in step if action.kind != "none" and self.status.state == DEPLOYING}
+            await set_passwords(self.worker, self.application, self.release, changed)
+        except WorkError as error:
+            return Failure(f"After its restore, {error}")
         return await self._set_passwords(units) if (units := started.intersection(self.release.passwords)) else None
 
     async def _set_passwords(self, units: Collection[str]) -> Failure | None:

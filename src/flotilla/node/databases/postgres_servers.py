@@ -21,6 +21,8 @@ from .postgres_wal import format_position
 NAME = "PostgreSQL"
 #: The major versions whose files :mod:`.postgres_wal` is known to read.
 VERSIONS = range(15, 19)
+#: The connections for replication that a spool, a standby's receiver and a dump take together.
+SENDERS = 3
 RECEIVER = "pg_receivewal"
 #: What the receiver calls the socket in the folder that it is given.
 SOCKET = ".s.PGSQL.5432"
@@ -128,6 +130,8 @@ class Description:
             return "it is a replica"
         if settings["wal_level"] == "minimal" or settings["max_wal_senders"] == "0":
             return "its wal_level or max_wal_senders allows no replication: remove these settings"
+        if not waits and int(settings["max_wal_senders"]) < SENDERS:
+            return "its max_wal_senders leaves no connection for a standby and a dump: remove that setting"
         if waits and posixpath.split(settings["config_file"]) != (
             posixpath.normpath(settings["data_directory"]),
             "postgresql.conf",
