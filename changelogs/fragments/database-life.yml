@@ -9,6 +9,6 @@ breaking_changes:
     out. Deploy once with ``--accept-loss password:SERVICE`` or ``service_accept_losses``, which sets it in the database."
 bugfixes:
   - "restore - data of another major version than that of the running PostgreSQL are refused before anything stops. Data from before a change of the
-    secret in ``POSTGRES_PASSWORD`` get its present value."
+    secret in ``POSTGRES_PASSWORD`` get its present value at their first start, also on a new cluster."
   - "standby, backups - Redis and Valkey without ``appendonly`` save before each snapshot, so a copy is as new as its time says. If one cannot, the verdict
     says so."
