@@ -48,11 +48,12 @@ def listed(kind: str) -> set[str]:
 
 
 def imports(path: Path) -> set[str]:
-    """The top-level packages that a file imports."""
+    """The top-level packages that a file imports, but for the type of a program's result, which starts nothing."""
     nodes = list(ast.walk(ast.parse(path.read_text())))
     names = [alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names]
-    names += [str(node.module) for node in nodes if isinstance(node, ast.ImportFrom) and not node.level]
-    return {name.partition(".")[0] for name in names}
+    froms = [node for node in nodes if isinstance(node, ast.ImportFrom) and not node.level]
+    names += [f"{node.module}.{alias.name}" for node in froms for alias in node.names]
+    return {name.partition(".")[0] for name in names if name != "subprocess.CompletedProcess"}
 
 
 ON_CONTROLLER = (
