@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Bugs of upstream 1.0.0 that no other file has a test for; docs/fleet-contract.md names the test of each."""
+"""Bugs of upstream 1.0.0 that no other file tests; tests/tools/test_fleet_contract.py names the tests of each."""
 
 import asyncio
 import socket
