@@ -115,3 +115,25 @@ def test_the_file_of_another_user_is_not_taken(folder, monkeypatch):
     monkeypatch.setattr(os, "getuid", lambda: owner + 1)
     with pytest.raises(CtlError, match="belongs to another user"):
         read()
+
+
+@pytest.mark.parametrize(
+    "hosts",
+    [
+        "{a: {ansible_host: 192.0.2.9}, b: {ansible_host: '2001:db8::1'}}",
+        "{a: {ansible_host: 192.0.2.9}, node.example: }",
+        "{'node-[1:3]': }",
+        "{a: {ansible_host: '{{ address }}'}}",
+    ],
+)
+def test_an_inventory_that_may_have_one_of_the_machines_agrees(folder, hosts):
+    write(folder, TUNNEL=(tunnel := "192.0.2.1,[2001:db8::1]:2222,node.example:22"))
+    (folder / "inventory.yml").write_text(f"machines: {{hosts: {hosts}}}")
+    assert read().text("tunnel") == tunnel
+
+
+def test_the_machines_of_another_inventory_or_branch_are_not_reached(folder):
+    write(folder, TUNNEL="192.0.2.1,192.0.2.2")
+    (folder / "inventory.yml").write_text("machines: {hosts: {a: {ansible_host: 192.0.2.11}}}  # was 192.0.2.1")
+    with pytest.raises(CtlError, match=r"leads to 192\.0\.2\.1,192\.0\.2\.2, which .*inventory\.yml does not have"):
+        read()

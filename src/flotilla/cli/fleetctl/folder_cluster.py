@@ -14,6 +14,7 @@ import shlex
 from collections.abc import Mapping
 from pathlib import Path
 
+from ...client.ssh import split_destination
 from ...compose.cluster_keys import FOLDER, SETTINGS, list_clusters
 from ...messages.errors import CtlError
 from .clusters import settings
@@ -45,13 +46,27 @@ def _is_harmless(name: str, value: str) -> bool:
     return name in _VARIABLES and bool(re.fullmatch(_VARIABLES[name], value, re.ASCII))
 
 
-def _read(path: str) -> Mapping[str, str]:
+def _has_other_machines(inventory: Path, tunnel: str) -> bool:
+    """Return whether an inventory gives addresses, and none of a tunnel's. A parser of YAML takes long to load."""
+    text = re.sub(r"(?m)(^|\s)#.*", "", inventory.read_text("utf-8", "replace")) if inventory.is_file() else ""
+    hosts = {split_destination(gate)[-1] for gate in tunnel.split(",")}
+    has_addresses = bool(re.search(r"""ansible_host: *["']?\w""", text))
+    return has_addresses and hosts.isdisjoint(re.findall(r"[\w.:-]*[\w.]", text))
+
+
+def _read(path: str, inventory: Path) -> Mapping[str, str]:
     hint = f"if you trust it, name it with --cluster or 'export FLEETCTL_CLUSTER={shlex.quote(path)}'"
     if os.stat(path).st_uid != os.getuid():
         raise CtlError(f"{path} belongs to another user: {hint}")
     variables = settings(path)
     if unsafe := [name for name, value in variables.items() if not _is_harmless(name, value)]:
         raise CtlError(f"{unsafe[0]} in {path} says more than where ssh logs in, and could run a program: {hint}")
+    # site.yml has last run with another inventory or on another branch, or a colleague has moved the cluster
+    if _has_other_machines(inventory, tunnel := variables.get("FLEETCTL_TUNNEL", "")):
+        raise CtlError(
+            f"{path} leads to {tunnel}, which {inventory} does not have: run site.yml with that inventory,"
+            " or give the file with --cluster if you mean those machines"
+        )
     return variables
 
 
@@ -67,7 +82,7 @@ def find_settings() -> Mapping[str, str]:
         if len(paths) > 1:
             raise CtlError(f"{folder} has several clusters: choose one with --cluster={' or --cluster='.join(paths)}")
         if paths and os.path.isfile(paths[0]):
-            return _read(paths[0])
+            return _read(paths[0], folder / INVENTORY)
         # site.yml has not run here yet, and a cluster further up is another one
         if paths or os.path.exists(folder / INVENTORY):
             break
