@@ -21,8 +21,10 @@ from flotilla.cli.flotilla.init_inventory import Login, count_hosts, parse_login
 from flotilla.cli.flotilla.main import main
 from flotilla.compose.context import pack
 from flotilla.compose.trees import read_tree
+from flotilla.deploy.backup_settings import read_backup_settings
 from flotilla.deploy.sources import Sources
 from flotilla.messages.errors import UsageError
+from flotilla.messages.machine_requests import Image
 from flotilla.spec.deployment import Build
 
 THREE = ("192.0.2.11", "192.0.2.12", "192.0.2.13")
@@ -106,6 +108,8 @@ def test_the_proposals_work_once_their_signs_are_removed(shop):
     assert plan.describe("web")["replicas"] == 2
     assert plan.planned.config.model["x-flotilla"].keys() == {"db", "web", "backup"}
     assert not re.search("NO |No ", shop.init())
+    # as "flotilla restore" does after a total loss
+    assert "your-storage.example" in read_backup_settings(Sources(compose=["."]), [], lambda _name: "typed").target
 
 
 @pytest.mark.parametrize("count", [1, 2])
@@ -251,3 +255,51 @@ def test_the_example_project_is_made_from_the_templates(shop, monkeypatch):
     assert (example / "inventory.yml").read_bytes().startswith(written.pop("inventory.yml"))
     assert written == {f"shop/{name}": text for name, text in read_all(example / "shop").items()}
     assert not shop.has_standby("shop/shop")
+
+
+def test_a_mistyped_address_makes_no_second_cluster_on_the_machines_of_the_first(shop, monkeypatch):
+    shop.write({"inventory.yml": render_inventory(parse_logins(THREE)), "api/compose.yaml": SHOP})
+    monkeypatch.chdir("api")
+    assert "../inventory.yml exists, and lacks 192.0.2.31" in shop.init(*THREE[:2], "192.0.2.31", status=1)
+    assert read_all(shop.folder / "api").keys() == {"compose.yaml"}
+    assert shop.init("192.0.2.31").startswith("inventory.yml: written")
+
+
+def test_a_variable_that_cannot_be_a_secret_is_not_proposed_as_one(shop):
+    shop.write({"compose.yaml": SHOP.replace("8080", "${PORT}").replace("shop:1", "shop:${TAG}")})
+    said = shop.init()
+    assert "Set PORT, TAG in .env" in said
+    assert "flotilla secret set DB_PASSWORD  " in said
+
+
+def test_the_file_that_names_the_compose_files_is_ignored_too(shop):
+    shop.write({"docker/base.yml": SHOP, ".env": "COMPOSE_FILE=docker/base.yml\n"})
+    shop.init()
+    assert "/.env" in (shop.folder / ".gitignore").read_text().splitlines()
+
+
+def test_an_override_is_said_to_be_deployed(shop):
+    shop.write({"compose.yaml": SHOP, "compose.override.yaml": "services: {web: {environment: {DEBUG: '1'}}}"})
+    assert "compose.override.yaml is deployed too. If it is for development, add -f compose.yaml" in shop.init()
+    assert "deployed too" not in shop.init("-f", "compose.yaml", *THREE)
+
+
+def test_a_variable_that_leads_to_another_cluster_is_unset_first(shop, monkeypatch):
+    shop.write({"compose.yaml": SHOP, "old.conf": "FLEETCTL_TUNNEL=old.example\n"})
+    assert "unset" not in shop.init()
+    monkeypatch.setenv("FLEETCTL_CLUSTER", "./old.conf")
+    assert "Then:\n  unset FLEETCTL_CLUSTER " in shop.init()
+
+
+def test_a_standby_of_the_users_stays_and_is_not_promised_on_two_machines(shop):
+    shop.write({"compose.yaml": f"{SHOP}x-flotilla: {{db: {{standby: 1m}}}}\n"})
+    said = shop.init(*THREE[:2])
+    assert ("get a standby copy" in said, "a standby needs three machines" in said) == (False, True)
+    assert shop.has_standby()
+
+
+def test_data_that_only_an_unknown_image_declares_are_said_to_have_no_copy(shop):
+    shop.write({"compose.yaml": "services: {db: {image: events}}"})
+    assert "No volume is mounted" in shop.init()
+    plan = shop.files.plan("shop", reports=MACHINES, images={"events": Image("sha256:a", volumes=("/data",))})
+    assert [one.detail for one in plan.planned.plan.mounts] == ["shop_db_data:/data  kept, not backed up"]

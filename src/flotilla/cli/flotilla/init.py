@@ -19,6 +19,7 @@ from ...compose.config import Config
 from ...compose.documents import read_documents
 from ...compose.install import ComposeError
 from ...compose.program import NoFileError
+from ...compose.project_name import list_usual_files
 from ...compose.source import inner
 from ...deploy.application import Application
 from ...deploy.errors import RefusedError
@@ -33,6 +34,8 @@ from .init_proposal import Proposal
 
 #: What is beside an inventory and may hold keys. Plays keep the plain ones from git themselves.
 _OF_CLUSTER = (cluster_keys.FOLDER, INVENTORY, "group_vars", "host_vars")
+#: The variables that name a cluster.
+_WAYS = ("FLEETCTL_CLUSTER", "FLEETCTL_TUNNEL", "FLEETCTL_ENDPOINT", "FLEETCTL_ACCESS_KEY")
 _IGNORE_TITLE = "# flotilla init: keys and secrets"
 _LACKING = re.compile(r"required variable (\w+) is missing|variable (\w+) has no value")
 #: For a variable that has no value yet. It is a valid port, tag and password.
@@ -49,12 +52,37 @@ def _read_inventory(path: Path) -> Any:
 def _find_inventory(folder: Path, logins: Sequence[Login]) -> Path:
     """Return the path of the folder's inventory. That is one further up if it has these machines, as in a monorepo."""
     own = folder / INVENTORY
-    if os.path.lexists(own):
-        if missing := list_missing(_read_inventory(own), logins):
-            raise CtlError(f"{INVENTORY} exists, and lacks {', '.join(missing)}: edit it. Nothing was changed.")
+    nearest = next(filter(os.path.lexists, (one / INVENTORY for one in (folder, *folder.parents))), None)
+    if nearest is None:
         return own
-    above = next(filter(os.path.isfile, (one / INVENTORY for one in folder.parents)), None)
-    return above if above and not list_missing(_read_inventory(above), logins) else own
+    missing = list_missing(_read_inventory(nearest), logins)
+    if nearest != own and len(missing) == len(logins):  # it is another cluster's
+        return own
+    if missing:
+        hint = "correct the address, or edit that file. Nothing was changed."
+        raise CtlError(f"{os.path.relpath(nearest)} exists, and lacks {', '.join(missing)}: {hint}")
+    return nearest
+
+
+def _read_with(sources: Sources, lacking: Iterable[str], secrets: Sequence[str] = ()) -> tuple[Config, Deployment]:
+    """Return the compose files and their deployment, with stand-ins for some variables. Raises RefusedError."""
+    given = replace(sources, variables={**sources.variables, **dict.fromkeys(lacking, _STAND_IN)})
+    config = given.read_compose(secrets)
+    state = releases.ClusterState(releases.Application(config.name))
+    return config, Application(given, config).deployment(state, {})[0]
+
+
+def _list_plain(sources: Sources, lacking: Sequence[str]) -> list[str]:
+    """Return those of the variables without a value that stand where no secret can, as in a port or a tag."""
+
+    def is_refused(secrets: Sequence[str]) -> bool:
+        try:
+            _read_with(sources, lacking, secrets)
+        except RefusedError:
+            return True
+        return False
+
+    return [name for name in lacking if is_refused([name])] if lacking and is_refused(lacking) else []
 
 
 def _read_application(sources: Sources) -> tuple[Config, Deployment, list[str]]:
@@ -64,11 +92,8 @@ def _read_application(sources: Sources) -> tuple[Config, Deployment, list[str]]:
     """
     lacking: list[str] = []
     while True:
-        given = replace(sources, variables={**sources.variables, **dict.fromkeys(lacking, _STAND_IN)})
         try:
-            config = given.read_compose()
-            state = releases.ClusterState(releases.Application(config.name))
-            return config, Application(given, config).deployment(state, {})[0], sorted(lacking)
+            return *_read_with(sources, lacking), sorted(lacking)
         except RefusedError as error:
             named = {"".join(groups) for text in error.errors for groups in _LACKING.findall(text)}
             if not named.difference(lacking):
@@ -83,7 +108,7 @@ def _list_secret_files(config: Config, env_files: Iterable[str]) -> Iterator[Pat
     names = [".env", *(str(inner(one, ["path"]) or one) for one in entries)]
     names += [one["file"] for one in (config.model.get("secrets") or {}).values() if one.get("file")]
     yield from (Path(os.path.normpath(os.path.join(config.folder, name))) for name in names if "$" not in name)
-    yield from (Path(os.path.abspath(name)) for name in env_files)
+    yield from (Path(os.path.abspath(name)) for name in (".env", *env_files))  # COMPOSE_FILE may lead elsewhere
 
 
 def _read_text(path: Path) -> str:
@@ -150,6 +175,15 @@ def _list_commands(sources: Sources, own: Path, lacking: Sequence[str]) -> Itera
     yield f"{command} up"
 
 
+def _explain_override(sources: Sources) -> list[str]:
+    """Return a note if a file is read that nobody has named, and that most teams keep for development."""
+    files = list_usual_files(".")
+    if list(sources.compose) != ["."] or len(files) < 2 or os.path.abspath(files[1]) not in sources.list_files():
+        return []
+    first, override = map(os.path.basename, files)
+    return [f"{override} is deployed too. If it is for development, add -f {first} to each command."]
+
+
 def _has_compose_file(sources: Sources) -> bool:
     try:
         sources.list_files()
@@ -170,14 +204,18 @@ def _initialize(sources: Sources, logins: Sequence[Login]) -> None:
     counts = f"{machines} machine{'s' * (machines != 1)}, and etcd has {members} member{'s' * (members != 1)}"
     notes = [] if has_quorum else [f"NO FAILOVER: it takes three machines to survive one. The cluster has {counts}."]
     site = ["ansible-playbook", "-i", os.path.relpath(inventory), "--ask-vault-pass", "flotilla.cluster.site"]
-    commands = [shlex.join(site)]
+    ways = " ".join(filter(os.environ.get, _WAYS))
+    commands = [*[f"unset {ways}     # it counts more than this folder's cluster"] * bool(ways), shlex.join(site)]
 
     _create(inventory, render_inventory(logins))
     if application:
         config, deployment, lacking = application
         proposal, own = Proposal(config.model, deployment, has_quorum), Path(sources.own_file)
         notes += proposal.explain(is_written=_create(own, proposal.render()))
-        commands += _list_commands(sources, own, lacking)
+        notes += _explain_override(sources)
+        if plain := _list_plain(sources, lacking):
+            notes.append(f"Set {', '.join(plain)} in .env or the environment: 'up' needs a value that is no secret.")
+        commands += _list_commands(sources, own, [name for name in lacking if name not in plain])
         secrets = list(_list_secret_files(config, sources.env_files))
         _ignore(folder / ".gitignore", _list_rules(folder, secrets))
         secrets.append(inventory.with_name(".git"))  # it has the inventory and the encrypted keys too

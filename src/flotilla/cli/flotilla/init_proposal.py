@@ -140,13 +140,14 @@ class Proposal:
             yield f"NO STANDBY: each replica of {name} has its own data, which survive only if the program copies them."
         if not self._holder:
             yield f"No volume is mounted. If an image makes one ('flotilla volume ls'), add standby to {OWN_FILE}."
-        elif data and (self._has_standby or (is_written and not self._obstacles)):
+        elif data and (self._has_standby or is_written) and not self._obstacles:
             yield f"The data of {data} get a standby copy, from which another machine takes over."
         elif data:
             fix = f"x-flotilla: {{{self._holder}: {{standby: {INTERVAL}}}}}"
             yield f"NO FAILOVER: the data of {data} are on one machine, and are lost with it."
             yield from (f"  - {one}" for one in self._obstacles)
-            yield f"  {'Then set' if self._obstacles else 'Set'} this in {OWN_FILE}: {fix}"
+            advice = f"  {'Then set' if self._obstacles else 'Set'} this in {OWN_FILE}: {fix}"
+            yield "  'up' refuses the standby until then." if self._has_standby else advice
         for name, service in self._services.items():
             if service.constraints.machine_id:
                 yield f"NO FAILOVER: {name} may run on one machine only, because of constraints.machine_id."
