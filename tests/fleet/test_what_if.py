@@ -24,6 +24,7 @@ from flotilla.etcd import op_put
 from flotilla.fleetd.releases import forecasts, what_if
 from flotilla.fleetd.releases.simulation import Simulation
 from flotilla.messages.commit_logs import Survey
+from flotilla.messages.machine_requests import Image
 from flotilla.store.model import encode_record
 
 # ruff: noqa: F811
@@ -95,6 +96,13 @@ def test_replicas_that_start_elsewhere_cost_nothing_and_data_make_a_service_wait
     assert "all that runs would go on running" in shop.ok("drain", "--dry-run", "core-a")
     assert "db of shop would wait" in shop.refused("drain", "--dry-run", "--keep-volumes", "core-a")
     assert (runs_on(shop), "drained" in shop.ok("status")) == ("a", False)
+
+
+def test_data_that_only_an_image_declares_count_too(shop: Shop) -> None:
+    shop.cluster.images["db"] = Image("sha256:db", volumes=("/data",))
+    shop.cluster.volumes["a"] = {"shop_db_data"}
+    shop.up(1, "db: {image: db}")
+    assert "db of shop would wait for the machine, and without its disk lose everything\n" in shop.ok("status")
 
 
 def test_a_standby_costs_its_interval_and_a_plan_tells_of_its_removal(shop: Shop, second: str) -> None:
