@@ -15,7 +15,8 @@ from test_admission import make_request
 from flotilla.common import codec
 from flotilla.fleetd.leader import records
 from flotilla.fleetd.releases.admission import ATTEMPTS, Admission
-from flotilla.plan import network, planner
+from flotilla.plan import network
+from flotilla.plan.errors import PlanError
 from flotilla.spec.request import ReleaseRequest
 from flotilla.store import files
 
@@ -41,16 +42,16 @@ def release_at_once(shop: Shop, names: list[str]) -> None:
     wait("their ends", SECONDS, lambda: all(shop.cluster.states(name) == ["deployed"] for name in names))
 
 
-def test_releases_at_the_same_time_are_each_planned_once(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    names, plans, plan = [f"app{number}" for number in range(ATTEMPTS + 2)], Counter(), planner.plan_request
+def test_releases_at_the_same_time_each_need_one_attempt(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    names, attempts, attempt = [f"app{number}" for number in range(ATTEMPTS + 2)], Counter(), Admission._try_release
 
-    def count(request, known):
-        plans[known.state.application.name] += 1
-        return plan(request, known)
+    def count(admission, request, *more):
+        attempts[request.token] += 1
+        return attempt(admission, request, *more)
 
-    monkeypatch.setattr(planner, "plan_request", count)
+    monkeypatch.setattr(Admission, "_try_release", count)
     release_at_once(shop, names)
-    assert plans == dict.fromkeys(names, 2)  # without the machines' reports, and with them
+    assert attempts == dict.fromkeys(names, 1)
 
 
 def test_services_that_are_planned_at_once_get_different_addresses(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -58,6 +59,30 @@ def test_services_that_are_planned_at_once_get_different_addresses(shop: Shop, m
     release_at_once(shop, ["a", "b", "c"])
     numbers = [service.number for one in shop.cluster.networks().values() for service in one.services]
     assert sorted(numbers) == [*network.SERVICE_NUMBERS]
+
+
+def overtake(shop: Shop, slow: dict, quick: dict) -> None:
+    """Have one request deployed while the machines are asked about another one."""
+    requests = [codec.decode(ReleaseRequest, one) for one in (slow, quick)]
+    names = [one.deploy.deployment.name for one in requests]
+
+    async def answer(_request):
+        return []
+
+    async def answer_late(_request):
+        await Admission(shop.cluster.store, answer).release(names[1], requests[1])
+        await shop.cluster.store.wait(names[1], lambda history: not history.active, SECONDS)
+        return []
+
+    shop.cluster.run(Admission(shop.cluster.store, answer_late).release(names[0], requests[0]))
+
+
+def test_a_release_leads_around_no_guard_that_has_come_since_its_plan(shop: Shop) -> None:
+    guarded = make_request("admin", [{"port": 8080, "mode": "tcp", "allow": ["192.0.2.0/24"]}])
+    around = make_request("blog", [{"port": 8081, "mode": "tcp", "service": "admin-web"}])
+    with pytest.raises(PlanError, match="proxy blog-front leaves it open"):
+        overtake(shop, around, guarded)
+    assert (shop.cluster.states("admin"), shop.cluster.states("blog")) == (["deployed"], [])
 
 
 def test_a_release_decodes_nothing_of_another_application(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:

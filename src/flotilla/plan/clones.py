@@ -45,6 +45,14 @@ def find_errors(application: str, clone: Clone) -> Iterator[str]:
         yield "verification is set by the cluster: leave it out"
 
 
+def require_own_networks(deployment: Deployment, clone: Clone, state: ClusterState) -> None:
+    """Raise PlanError if another application is in a network of a new clone that is isolated already."""
+    networks = {net for one in deployment.services for net in one.networks}.difference(clone.allow)
+    used = (net for other in state.other_networks.values() for one in other.services for net in one.networks)
+    if not state.application.clone and (shared := networks.intersection(used)):
+        raise PlanError(f"the name {state.application.name} is in use, by the network {min(shared)}: choose another")
+
+
 def prepare(deploy: Deploy, state: ClusterState, now: float) -> Deploy:
     """Return what a clone deploys in place of a description; any other as it is. Raises PlanError.
 
@@ -66,10 +74,7 @@ def prepare(deploy: Deploy, state: ClusterState, now: float) -> Deploy:
     if deploy.clone and unused:
         kinds = f"{', '.join(PERMISSIONS)}, a path, or the name of a volume, network or service"
         raise PlanError(f"no service has {unused[0]}, which the clone is allowed: give {kinds}")
-    networks = {net for one in deployment.services for net in one.networks}.difference(clone.allow)
-    used = (net for other in state.other_networks.values() for one in other.services for net in one.networks)
-    if not stored and (shared := networks.intersection(used)):
-        raise PlanError(f"the name {name} is in use, by the network {min(shared)}: choose another")
+    require_own_networks(deployment, clone, state)
     if not clone.verification and (errors := validate(deployment, now)):
         raise PlanError(*errors)
     return replace(deploy, deployment=deployment, clone=clone)

@@ -32,17 +32,19 @@ class _Owned:
     volumes: Collection[str]
 
 
-def _list_stored(state: ClusterState) -> Iterator[_Owned]:
+def _list_stored(state: ClusterState, wanted: Collection[str]) -> Iterator[_Owned]:
+    """Yield what each of the other applications has; of its volumes at least the ``wanted`` ones."""
     units: dict[str, list[StoredUnit]] = {name: [] for name in state.other_networks}
     for unit in state.other_units:
         units.setdefault(unit.application, []).append(unit)
     recorded, owned = {one.name for one in state.volumes}, dict[str, set[str]]()
     for volume in state.volumes:
         owned.setdefault(volume.application, set()).add(volume.name)
+    unrecorded = {*wanted} - recorded
     for name, own in units.items():
         volumes = owned.get(name, set()) if name and own else set()
         # the volumes of global services have no records, nor those of replicas that have not run yet
-        volumes |= _list_mounted(own).keys() - recorded
+        volumes |= unrecorded and unrecorded.intersection(_list_mounted(own))
         yield _Owned(name, own, state.networks.get(name, NO_NETWORK).routes, volumes)
 
 
@@ -123,18 +125,9 @@ def _compare(
 def find_conflicts(release: Release, state: ClusterState, pending: Pending) -> tuple[Conflict, ...]:
     """Return all that a release of the state's application wants, and others own."""
     volumes = _list_new_volumes(release, state)
-    found = {one: one for other in _list_stored(state) for one in _compare(state, release, volumes, other)}
+    found = {one: one for other in _list_stored(state, volumes) for one in _compare(state, release, volumes, other)}
     for other in _list_pending(pending):
         why = f"; {other.application} keeps it at least until its release has ended, which 'flotilla ls' shows"
         for one in _compare(state, release, volumes, other):
             found.setdefault(one, replace(one, text=one.text + why))
     return tuple(found.values())
-
-
-def is_free(release: Release, state: ClusterState, pending: Pending) -> bool:
-    """Return whether no other application has anything of a release that was planned earlier, nor its addresses."""
-    state = reserve_networks(state, pending)
-    taken = {service.number for network in state.other_networks.values() for service in network.services}
-    return taken.isdisjoint(one.number for one in release.network.services) and not find_conflicts(
-        release, state, pending
-    )

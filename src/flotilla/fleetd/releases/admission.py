@@ -23,17 +23,7 @@ from ...messages.image_names import find_builder, format_kept_name, is_kept_name
 from ...messages.machine_calls import InspectImages, ListOutdatedUnits, ListResources
 from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.protection import RestorePlan
-from ...messages.releases import (
-    ACTIVE,
-    DEPLOYED,
-    FAILED,
-    Application,
-    Clone,
-    ClusterState,
-    ImagePin,
-    Release,
-    ReleaseStatus,
-)
+from ...messages.releases import ACTIVE, DEPLOYED, FAILED, Application, Clone, ClusterState, ImagePin, ReleaseStatus
 from ...messages.times import time_text
 from ...plan import backups, clones, ownership, partial, planner, rollback, schedules, secrets, steps
 from ...plan.access.authorization import Permit, require_grants
@@ -94,6 +84,19 @@ class Prepared(NamedTuple):
     known: Known
 
 
+class Draft(NamedTuple):
+    """What the planner has made of a request, and of what was known."""
+
+    request: ReleaseRequest
+    known: Known
+    plan: ReleasePlan
+
+    def holds(self, state: ClusterState, pending: ownership.Pending) -> bool:
+        """Return whether the planner makes the same of a newer state, with the same reports of the machines."""
+        new = planner.plan_request(self.request, replace(self.known, state=state, pending=pending))
+        return not new.refusals and (new.release, new.volumes) == (self.plan.release, self.plan.volumes)
+
+
 class Admission:
     """Answers requests for plans and releases.
 
@@ -123,7 +126,7 @@ class Admission:
             view = await self._read_snapshot(name, request)
             request = await _isolate(request, view)
             permit = await rights.apply_to(request, view.state)
-            plan = await self._plan(await self._prepare(request, view, permit), view, None, permit)
+            plan, _draft = await self._plan(await self._prepare(request, view, permit), view, None, permit)
         except PlanError as error:
             return ReleasePlan(errors=error.args)
         if plan.changes and (dropped := await self._find_dropped(request, plan, view.state)):
@@ -153,7 +156,8 @@ class Admission:
         view = await self._read_snapshot(name, request)
         request = await _isolate(request, view)
         permit = await UNRESTRICTED.apply_to(request, view.state)
-        return (await self._plan(await self._prepare(request, view, permit), view, copy, permit)).release.seed
+        plan, _draft = await self._plan(await self._prepare(request, view, permit), view, copy, permit)
+        return plan.release.seed
 
     async def release(self, name: str, request: ReleaseRequest, rights: Rights = UNRESTRICTED) -> Application:
         """Plan a request, store its release, and return the new history. Raises PlanError if it is refused.
@@ -190,7 +194,7 @@ class Admission:
             raise ConflictError(obstacle)
         _check_base(application, request)
         permit = await rights.apply_to(request, view.state)
-        plan = await self._plan(prepared := await self._prepare(request, view, permit), view, copy, permit)
+        plan, draft = await self._plan(prepared := await self._prepare(request, view, permit), view, copy, permit)
         if (clearance := _judge_plan(view, activity, plan)).obstacle:
             raise ConflictError(clearance.obstacle)
         unaccepted = [loss.explain_refusal() for loss in plan.list_unaccepted(request.policy)]
@@ -219,24 +223,26 @@ class Admission:
         )
         wildcards = rights.access.list_wildcards(application.name)
         dropped = await self._find_dropped(request, plan, view.state)
-        recheck = functools.partial(self._recheck, prepared, plan.release, permit)
+        recheck = functools.partial(self._recheck, draft, permit)
         return await self._store.add_release(
             view, plan.release, status, plan.volumes, plan.clone, clearance.guards, wildcards, dropped, recheck
         )
 
-    async def _recheck(self, prepared: Prepared, release: Release, permit: Permit, revision: int) -> int:
-        """Return etcd's revision if others have taken nothing of a planned release since an earlier one, else 0."""
-        view, request = await self._store.read_snapshot(permit.state.application.name), prepared.request
-        permit, staying = replace(permit, state=view.state), [service.name for service in prepared.known.staying]
+    async def _recheck(self, draft: Draft, permit: Permit, revision: int) -> int:
+        """Return etcd's revision if what others have got since an earlier one changes nothing of a plan, else 0."""
+        view, request = await self._store.read_snapshot(permit.state.application.name), draft.request
+        permit, staying = replace(permit, state=view.state), [service.name for service in draft.known.staying]
         try:  # a name that was free may be another application's now
             if request.deploy:
                 await asyncio.to_thread(permit.admit, request.deploy.deployment, request, staying)
+                if request.deploy.clone:
+                    clones.require_own_networks(request.deploy.deployment, request.deploy.clone, view.state)
             elif request.roll_back or request.scale:
-                await asyncio.to_thread(permit.check_release, release)
+                await asyncio.to_thread(permit.check_release, draft.plan.release)
         except (DeniedError, PlanError):
             return 0
-        pending = await self._read_pending(view, revision)
-        return view.revision if await asyncio.to_thread(ownership.is_free, release, view.state, pending) else 0
+        pending = {**draft.known.pending, **await self._read_pending(view, revision)}
+        return view.revision if await asyncio.to_thread(draft.holds, view.state, pending) else 0
 
     async def _read_pending(self, view: ClusterView, revision: int = 0) -> ownership.Pending:
         """Return the releases that have not ended, of the other applications that have changed after a revision."""
@@ -322,7 +328,7 @@ class Admission:
 
     async def _plan(
         self, prepared: Prepared, view: ClusterView, copy: RestorePlan | None, permit: Permit
-    ) -> ReleasePlan:
+    ) -> tuple[ReleasePlan, Draft]:
         """Plan, and again with the machines' reports if the release needs anything new of them."""
         request, known = prepared.request, await self._read_known(prepared, view)
         await self._require_room(prepared, known, permit)
@@ -334,17 +340,20 @@ class Admission:
         question = planner.choose_preflight(request, plan, known.state)
         if request.deploy and permit.held is not None and {*plan.release.volumes} - {*known.state.release.volumes}:
             question = question or MachineRequest.of(ListResources())
+        informed = known
         if question:
             reports = await self._ask(known.state.application.name, request, question)
             assert request.deploy is not None
             await asyncio.to_thread(permit.check_volumes, request.deploy.deployment, reports)
-            plan = await asyncio.to_thread(planner.plan_request, request, replace(known, reports=reports))
+            informed = replace(known, reports=reports)
+            plan = await asyncio.to_thread(planner.plan_request, request, informed)
+        draft = Draft(request, informed, plan)
         if plan.changes and (request.deploy or request.scale) and not plan.refusals:
             plan = replace(plan, errors=await self._judge_shared_files(request, plan, known.state))
         if plan.changes and not (plan.refusals or self._follows_data):
             ask = functools.partial(self._ask, known.state.application.name, request)
             plan = await add_database_steps(plan, request, known, prepared.files, self._secrets, ask)
-        return plan if plan.refusals else await self._add_steps(plan, prepared, known)
+        return plan if plan.refusals else await self._add_steps(plan, prepared, known), draft
 
     async def _judge_shared_files(
         self, request: ReleaseRequest, plan: ReleasePlan, state: ClusterState
