@@ -8,13 +8,14 @@ from collections import Counter
 
 import pytest
 from release_cluster import SECONDS
-from shop import Shop
+from shop import Shop, send
 from support.wait import wait
 from test_admission import make_request
 
 from flotilla.common import codec
 from flotilla.fleetd.leader import records
 from flotilla.fleetd.releases.admission import ATTEMPTS, Admission
+from flotilla.fleetd.releases.store import ReleaseStore
 from flotilla.plan import network
 from flotilla.plan.errors import PlanError
 from flotilla.spec.request import ReleaseRequest
@@ -104,3 +105,19 @@ def test_a_release_that_keeps_names_and_routes_does_not_write_them(shop: Shop) -
     before = shop.cluster.run(store.etcd.get(store.keys.network("shop")))
     shop.up(2)
     assert shop.cluster.run(store.etcd.get(store.keys.network("shop"))) == before is not None
+
+
+def test_the_overview_reads_a_release_once(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    def list_ports() -> list[int]:
+        (application,) = send(shop, "GET", "/overview?addresses=1")[1]["applications"]
+        return [address["port"] for address in application["addresses"]]
+
+    for port in (8080, 8081):
+        shop.up(1, web=f"ports: ['{port}:80']")
+        assert list_ports() == [port]
+    shop.ok("down", "-v", "--yes")
+    for port in (8082, 8083):  # under the same number
+        shop.up(1, web=f"ports: ['{port}:80']")
+    assert list_ports() == [8083]
+    monkeypatch.delattr(ReleaseStore, "release")
+    assert list_ports() == [8083]

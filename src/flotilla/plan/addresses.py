@@ -161,6 +161,37 @@ def _list_hosting(
     return tuple(machine for machine in machines if machine.id in ids)
 
 
+class Entrances(NamedTuple):
+    """All that the addresses of a release depend on, beside the cluster. It is small enough to keep."""
+
+    network: ApplicationNetwork
+    floating: Mapping[str, str]
+    jobs: frozenset[str]
+
+    @classmethod
+    def of(cls, release: Release) -> Entrances:
+        deployment = Deployment.from_json(release.description) or Deployment("")
+        floating = {one.name: one.floating.address for one in deployment.proxies if one.floating}
+        return cls(release.network, floating, frozenset(one.name for one in deployment.services if one.ends))
+
+    def list_addresses(self, machines: Sequence[ClusterMachine], units: Sequence[StoredUnit]) -> list[Address]:
+        of_machines = [
+            Address(route, "", _list_hosting(route.service, machines, units), ())
+            for route in list_machine_ports(self.network)
+            if route.service not in self.jobs
+        ]
+        balancers: dict[tuple[str, int], tuple[str, ...]] = {}
+        for route in self.network.routes:
+            port = route.protocol, route.port
+            balancers[port] = (*balancers.get(port, ()), *route.options.accept_proxy)
+        return [
+            Address(route, _choose_floating(route, self.floating), serving, balancers[route.protocol, route.port])
+            for route in self.network.routes
+            if route.announced and not route.redirect
+            for serving in [tuple(one for one in machines if has_metadata(one.metadata, route.metadata))]
+        ] + of_machines
+
+
 def list_addresses(
     release: Release, machines: Sequence[ClusterMachine], units: Sequence[StoredUnit] = ()
 ) -> list[Address]:
@@ -168,26 +199,7 @@ def list_addresses(
 
     :param units: the application's, which tell what machines these are
     """
-    deployment = Deployment.from_json(release.description) or Deployment("")
-    floating = {one.name: one.floating.address for one in deployment.proxies if one.floating}
-    jobs = {service.name for service in deployment.services if service.ends}
-    of_machines = [
-        Address(route, "", _list_hosting(route.service, machines, units), ())
-        for route in list_machine_ports(release.network)
-        if route.service not in jobs
-    ]
-    balancers: dict[tuple[str, int], tuple[str, ...]] = {}
-    for route in release.network.routes:
-        balancers[route.protocol, route.port] = (
-            *balancers.get((route.protocol, route.port), ()),
-            *route.options.accept_proxy,
-        )
-    return [
-        Address(route, _choose_floating(route, floating), serving, balancers[route.protocol, route.port])
-        for route in release.network.routes
-        if route.announced and not route.redirect
-        for serving in [tuple(one for one in machines if has_metadata(one.metadata, route.metadata))]
-    ] + of_machines
+    return Entrances.of(release).list_addresses(machines, units)
 
 
 def _list_probes(address: Address, machines: Sequence[ClusterMachine], count: int) -> Iterator[Probe]:

@@ -17,7 +17,7 @@ from ...messages.overview import Overview, Problem, ServiceFigures
 from ...messages.releases import Application, Release, StoredUnit
 from ...messages.service_names import choose_services, explain_missing, require_application, short_name
 from ...messages.what_if import MachineLoss, WhatIf
-from ...plan.addresses import list_addresses
+from ...plan.addresses import Entrances
 from ..data.standby_verdict import judge_standbys
 from ..leader.notices import Notice
 from ..leader.records import ClusterRecords
@@ -47,6 +47,8 @@ class Overviews:
     def __init__(self, registry: Registry, applications: Applications, notices: Callable[[], Sequence[Notice]]) -> None:
         self._registry, self._applications, self._notices = registry, applications, notices
         self._forecaster = Forecaster()
+        self._entrances: dict[str, tuple[object, Entrances]] = {}
+        """Of each application's current release, which never changes, with what tells that from all others."""
 
     async def _predict_deaths(self, records: ClusterRecords) -> WhatIf:
         client, networks = get_client(), await self._applications.store.read_networks()
@@ -73,9 +75,15 @@ class Overviews:
             raise ApiError(500, f"what the drain would leave down is not known: {error}") from None
         return loss if get_client().sees_all else what_if.confine(loss, get_client().sees)
 
-    async def _read_release(self, history: Application) -> Release:
-        current = history.current
-        return (current and await self._applications.store.release(history.name, current.number)) or Release()
+    async def _read_entrances(self, history: Application) -> Entrances:
+        if not (current := history.current):
+            return Entrances.of(Release())
+        identity, kept = (current.number, current.token, current.created), self._entrances.get(history.name)
+        if kept and kept[0] == identity:
+            return kept[1]
+        entrances = Entrances.of(await self._applications.store.release(history.name, current.number) or Release())
+        self._entrances[history.name] = identity, entrances
+        return entrances
 
     async def get(self, request: web.Request) -> web.Response:
         """Answer with all applications, or with ``application``; with its addresses only if ``addresses`` is given.
@@ -88,15 +96,15 @@ class Overviews:
         if wanted is not None and wanted not in records.applications:
             raise ApiError(404, explain_missing(wanted))
         names = sorted(filter(get_client().sees, records.applications)) if wanted is None else [wanted]
+        self._entrances = {name: one for name, one in self._entrances.items() if name in records.applications}
         units: dict[str, list[StoredUnit]] = {}
         for unit in observe.stored_units(records, set(names)):
             units.setdefault(unit.application, []).append(unit)
         machines, applications = observe.cluster_machines(records, {}), []
         for history in (records.applications[name] for name in names):
             own = units.get(history.name, ())
-            addresses = (
-                list_addresses(await self._read_release(history), machines, own) if "addresses" in request.query else []
-            )
+            entrances = await self._read_entrances(history) if "addresses" in request.query else None
+            addresses = entrances.list_addresses(machines, own) if entrances else []
             applications.append(overview.describe_application(records, history, own, addresses))
         verdicts = judge_standbys(records)
         applications = [
