@@ -8,6 +8,8 @@ three services, four replicas, a route and a volume. Figures are the least of so
 time, which other load hardly changes; "read" and "written" count etcd's records, those of watches too.
 "supervisor" is what one machine computes for its rules and its proxy after one change of a replica.
 
+Each deployment costs more with those before it. All take minutes of one core, and many times that on a busy machine.
+
     make bench-applications
 """
 
@@ -136,7 +138,10 @@ class Bench:
         def submit(number: int) -> int:
             name = f"other{number}"
             body = json.loads(self.request.replace("shop", name))
-            return self.send("POST", f"/applications/{name}/releases", body)[0]
+            status = self.send("POST", f"/applications/{name}/releases", body)[0]
+            if (number + 1) % AT_ONCE == 0:
+                print(f"{number + 1} of {total} submitted", file=sys.stderr, flush=True)
+            return status
 
         def has_ended() -> bool:
             (leader,) = (one.leader for one in self.cluster.machines if one.leader.leading)
@@ -151,7 +156,8 @@ class Bench:
             refused += len(waiting)
         wait("the end of their releases", 600, has_ended, pause=0.5)
         spent = (self.read_meters()["fleetd"] - before["fleetd"]) / (total - self.others)
-        print(f"up to {total} applications, {AT_ONCE} at once: {refused} refused, {spent:.0f} ms of fleetd for each")
+        said = f"up to {total} applications, {AT_ONCE} at once: {refused} refused, {spent:.0f} ms of fleetd for each"
+        print(said, flush=True)
         self.others = total
         time.sleep(12)  # the inventory of their volumes
 

@@ -80,7 +80,7 @@ def _find_name_conflicts(release: Release, other: _Owned) -> Iterator[Conflict]:
 
 def _list_unwritten(unit: ReleaseUnit | StoredUnit) -> list[str]:
     """Return a unit's volumes with project files. They are in no claim, as any machine can make them."""
-    marks = (one.value for one in unit.options if (one.section, one.name) == (SECTION, "DataIfWritten"))
+    marks = (one.value for one in unit.options if one.name == "DataIfWritten" and one.section == SECTION)
     return next(marks, "").split()
 
 
