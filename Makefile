@@ -229,8 +229,12 @@ bench-applications: venv ## what a deployment and each command cost alone, ten t
 	@PYTHONPATH=.collections $(BIN)/python tests/bench/bench_applications.py
 
 .PHONY: bench-volumes
-bench-volumes: venv base ## PostgreSQL with 1 GB under writes: what a standby costs, moves, clones and failovers
+bench-volumes: venv base ## PostgreSQL with 1 GB under writes: what a standby costs, moves and clones
 	$(BIN)/pytest -s tests/bench/bench_volumes.py
+
+.PHONY: bench-postgres
+bench-postgres: venv apt-lists base ## PostgreSQL with a standby beside Patroni and pgBackRest, on the same hosts in one run (TRIES=3 GIGABYTES=1)
+	$(BIN)/pytest -s tests/bench/bench_postgres.py
 
 .PHONY: bench-what-if
 bench-what-if: venv ## processor time of "if a machine dies" for 100 machines and 1,000 replicas

@@ -2,9 +2,9 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""PostgreSQL with 1 GB under writes: moves, clones, a failover, and what a standby costs. ``make bench-volumes``.
+"""PostgreSQL with 1 GB under writes: moves, clones, and what a standby costs. ``make bench-volumes``.
 
-Clones and the failover are also measured with 4 GB. The lines of figures are printed as they come.
+Clones are also measured with 4 GB. The lines of figures are printed as they come.
 """
 
 import contextlib
@@ -15,7 +15,6 @@ import statistics
 import subprocess
 import time
 from collections.abc import Iterator
-from datetime import datetime
 
 import pytest
 from support import peers, postgresql
@@ -150,16 +149,6 @@ def test_moves(shop: Database, before_move: str) -> None:
         assert moved["lost"] == 0
 
 
-def recovery_seconds(shop: Database) -> float:
-    """From the last start of PostgreSQL until it was ready, by its own log."""
-    log = shop.lab.on(shop.machine(), "journalctl --unit=shop-db@1.service --output=cat")
-    begun, ready = (
-        datetime.fromisoformat(re.findall(rf"^(\S+ \S+) UTC .*{text}", log, re.MULTILINE)[-1])
-        for text in ("starting PostgreSQL", "ready to accept connections")
-    )
-    return (ready - begun).total_seconds()
-
-
 @pytest.fixture(scope="module", params=[1, 4])
 def gigabytes(shop: Database, request: pytest.FixtureRequest) -> int:
     if request.param > 1:
@@ -168,17 +157,9 @@ def gigabytes(shop: Database, request: pytest.FixtureRequest) -> int:
     return request.param
 
 
-def await_ready(lab: Lab, host: str, unit: str, since: float) -> float:
-    """Return the seconds from a time until PostgreSQL was ready, by its own log, as questions would slow it down."""
-    lines = f"journalctl --unit={unit} --since=@{since:.3f} -q -o short-unix --follow --no-tail"
-    return (
-        float(lab.on(host, f"grep -m1 'ready to accept' <(timeout 180 {lines} 2>&1); kill $! || :").split()[0]) - since
-    )
-
-
 def await_answers(shop: Database, host: str, since: float) -> float:
-    """Return the same for an application's database, which then has to answer with its data."""
-    seconds = await_ready(shop.lab, host, f"{shop.name}-db@1.service", since)
+    """Return the seconds until an application's database was ready. It then has to answer with its data."""
+    seconds = postgresql.await_ready(shop.lab, host, f"{shop.name}-db@1.service", since)
     query = CHECKPOINT.replace("-c CHECKPOINT", "-Atc 'SELECT count(*) FROM pgbench_branches'")
     assert int(shop.sh("db", query)) >= SCALE
     return seconds
@@ -207,7 +188,7 @@ def time_floor(shop: Database, host: str) -> float:
     systemd-run -q --collect --unit=floor docker run --name=floor --network=none --volume=/usr:/usr:ro \
         --volume={floor}/$(basename $PWD):/data {peers.IMAGE} sh -ec {start}"""
     with under_load(shop, "a clone by hand"):
-        seconds = await_ready(shop.lab, host, "floor", float(shop.in_volume(host, script)))
+        seconds = postgresql.await_ready(shop.lab, host, "floor", float(shop.in_volume(host, script)))
     shop.lab.on(host, f"docker rm --force floor; btrfs -q subvolume delete {floor}")
     return seconds
 
@@ -221,21 +202,3 @@ def test_clone(shop: Database, gigabytes: int) -> None:
         turns[name].append(round(ways[name](shop, host), 1))
     clone, restart, floor = map(statistics.median, turns.values())
     print(f"{gigabytes} GB, seconds: {turns}; ratio {clone / restart:.2f}, floor {floor / restart:.2f}", flush=True)
-
-
-def test_failover(shop: Database, gigabytes: int) -> None:
-    lab, dying = shop.lab, shop.machine()
-    with under_load(shop, f"a failover with {gigabytes} GB") as failover:
-        time.sleep(SECONDS)
-        killed = time.monotonic()
-        lab.kill(dying)
-        # a new leader of etcd begins all leases anew
-        is_listed = f"! fleetctl list-machines --full >/tmp/listed || grep -q {lab.machine_id(dying)} /tmp/listed"
-        lab.on(lab.others(dying)[0], f"while {is_listed}; do sleep 0.2; done", timeout=60)
-        lease = time.monotonic() - killed
-    print(f"of which its lease: {lease:.1f} s; its crash recovery: {recovery_seconds(shop):.1f} s", flush=True)
-    assert failover["lost_seconds"] <= 60
-    sums = "SELECT (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(bbalance) FROM pgbench_branches)"
-    assert lab.on(shop.machine(), f"{postgresql.PSQL} -c '{sums}'") == "t\n"
-    lab.revive()
-    shop.up()

@@ -49,3 +49,11 @@ def writing(lab: Lab, host: str) -> Iterator[dict[str, float]]:
         finally:
             lab.on(host, "touch /tmp/end")
         result.update(json.loads(running.stdout.read()))
+
+
+def await_ready(lab: Lab, host: str, unit: str, since: float) -> float:
+    """Return the seconds from a time until PostgreSQL was ready, by its own log, as questions would slow it down."""
+    lines = f"journalctl --unit={unit} --since=@{since:.3f} -q -o short-unix --follow --no-tail"
+    return (
+        float(lab.on(host, f"grep -m1 'ready to accept' <(timeout 180 {lines} 2>&1); kill $! || :").split()[0]) - since
+    )
