@@ -131,7 +131,7 @@ class Pair:
     def await_synchronous(self) -> tuple[str, str]:
         """Return the hosts of both primaries and of both standbys."""
         primary, standby = self.ours.await_synchronous()
-        self.theirs.await_synchronous(primary)
+        self.theirs.await_synchronous(primary, standby)
         return primary, standby
 
     def measure_rate(self, port: int, clients: int) -> float:

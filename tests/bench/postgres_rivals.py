@@ -7,6 +7,7 @@ import json
 import time
 from datetime import UTC, datetime
 
+from ansible_collections.flotilla.cluster.extensions.fixtures import get
 from support import peers
 from support.committers import Connection
 from support.lab import Lab
@@ -15,10 +16,11 @@ from support.wait import wait
 SECONDS = 240
 _NO_MAIN_CLUSTER = """mkdir -p /etc/postgresql-common/createcluster.d
 echo create_main_cluster=false >/etc/postgresql-common/createcluster.d/none.conf"""
+# At a boot it starts before the host has its address.
 _ETCD_UNIT = """[Service]
 ExecStart={program} --name={host} --data-dir=/var/lib/patroni-etcd --initial-cluster={members} \\
-    --listen-peer-urls=http://{address}:3380 --initial-advertise-peer-urls=http://{address}:3380 \\
-    --listen-client-urls=http://{address}:3379 --advertise-client-urls=http://{address}:3379
+    --listen-peer-urls=http://0.0.0.0:3380 --initial-advertise-peer-urls=http://{address}:3380 \\
+    --listen-client-urls=http://0.0.0.0:3379 --advertise-client-urls=http://{address}:3379
 [Install]
 WantedBy=multi-user.target
 """
@@ -59,7 +61,7 @@ def ask(lab: Lab, host: str, port: int, statement: str) -> list[str]:
 class Patroni:
     """A primary and a synchronous replica, with an etcd of their own on all hosts. A second replica would slow them."""
 
-    port = 5440
+    port, api_port = 5440, 8016
 
     def __init__(self, lab: Lab, major: str, hosts: list[str]) -> None:
         self.lab, self.major, self.hosts = lab, major, hosts
@@ -81,10 +83,13 @@ class Patroni:
             lab.on(host, script, stdin=store)
             wait(f"Patroni on {host}", SECONDS, lambda host=host: ask(lab, host, self.port, "SELECT 1"), pause=1)
 
-    def await_synchronous(self, primary: str) -> None:
-        """Return when commits on this host wait for the replica, and that has replayed them."""
+    def await_synchronous(self, primary: str, standby: str) -> None:
+        """Return when commits wait for the replica, that has replayed them, and it could take over."""
         query = "SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync' AND sent_lsn - replay_lsn < 1e5"
         wait("a synchronous replica", SECONDS, lambda: ask(self.lab, primary, self.port, query), pause=1)
+        wait("its record", SECONDS, lambda: get(self.lab.address(standby), self.api_port, "/sync", 5), pause=1)
+        for address in self.lab.addresses:
+            wait("Patroni's etcd", SECONDS, lambda address=address: get(address, 3379, "/health", 5), pause=1)
 
 
 class PgBackRest:
