@@ -83,7 +83,7 @@ PARALLEL := --numprocesses=2 --dist=loadfile --no-loadscope-reorder
 pytest: venv apt-lists ## plain pytest: fleet, tools, roles' documentation, and the unit tests of plugins
 	$(BIN)/pytest $(PARALLEL)
 
-test-page: venv apt-lists chromium ## the page of flotilla web in a real browser (PICTURE=docs/web.png: draw the README's)
+test-page: venv apt-lists chromium ## the page of flotilla web in a real browser
 	$(BIN)/pytest tests/page
 
 units: venv ## ansible-test units: modules on the machines' oldest Python
@@ -281,7 +281,7 @@ test-project-drivers: venv apt-lists base ## that scenario with Molecule's drive
 	$(BIN)/pytest -v tests/project -k container_driver
 
 .PHONY: test-laptop
-test-laptop: venv base ## exec, top, journal and drain from outside, by ssh, and a machine that dies
+test-laptop: venv base apt-lists chromium ## exec, top, journal, drain and the page from outside, by ssh (PICTURE=docs/web.png: draw the README's)
 	$(BIN)/pytest -v tests/laptop
 
 .PHONY: test-team
