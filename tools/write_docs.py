@@ -139,15 +139,17 @@ def render(specs: Spec) -> str:
 
 
 def keys_table(keys: Mapping[str, Any]) -> str:
-    """Return what becomes of the keys of a compose file, with one row for all that are treated alike."""
+    """Return the keys of a compose file that differ from docker compose, with one row for all that are treated alike.
+
+    Refusals and warnings give their own reasons, so the table leaves those out.
+    """
     rows: dict[str, list[str]] = {}
     names = {name: name.removeprefix("services.*.") if "services.*." in name else f"/{name}" for name in keys}
     for name, key in sorted((names[name], key) for name, key in keys.items()):
-        is_plain = not key.text or re.fullmatch(r"`docker (run|build) --[a-z-]+`|docker compose resolves it", key.text)
-        text = "as with docker compose" if is_plain else f"`docker run {key.option}`, " * bool(key.option) + key.text
-        text = f"**refused**: {text}" if key.refused else "no effect, with a warning" if key.ignored else text
-        rows.setdefault(text.replace("|", "\\|"), []).append(f"`{name}`")
-    ordered = sorted(rows.items(), key=lambda row: (row[0].startswith("**"), -len(row[1])))
+        text = "**refused**" if key.refused else "no effect, with a warning" if key.ignored else key.text
+        if text:
+            rows.setdefault(text.replace("|", "\\|"), []).append(f"`{name}`")
+    ordered = sorted(rows.items(), key=lambda row: (not row[0].startswith("**"), not row[0].startswith("no effect")))
     return "| key | |\n|---|---|\n" + "".join(f"| {', '.join(cell)} | {text} |\n" for text, cell in ordered)
 
 
@@ -292,9 +294,6 @@ def pages() -> Iterator[tuple[Path, str]]:
     yield from with_pki_directory()
     parts = [(ROOT / "docs/fleetctl.md", "commands", reference())]
     parts.append((ROOT / "docs/from-compose.md", "keys", keys_table(KEYS)))
-    of_services = tables(list_extension_options(), (extension.OURS, "SERVICE"))
-    of_extension = [*of_services, *tables(list_application_options(), (extension.OURS,))]
-    parts.append((ROOT / "docs/x-flotilla.md", "keys", "\n\n".join(map("\n".join, of_extension)) + "\n"))
     yield ROOT / "docs/x-flotilla.schema.json", format_extension_schema()
     texts = {SERVICE_SPECS: with_service_keys(SERVICE_SPECS.read_text())}
     yield from texts.items()

@@ -4,7 +4,7 @@
 """What `make docs` writes into pages."""
 
 import pytest
-from write_docs import insert, pages, paragraphs, render
+from write_docs import ROOT, insert, list_application_options, list_extension_options, pages, paragraphs, render
 
 
 @pytest.mark.parametrize(
@@ -78,6 +78,12 @@ def test_section_is_replaced_and_the_rest_kept() -> None:
 def test_a_page_without_both_markers_is_refused() -> None:
     with pytest.raises(ValueError, match="it lacks <!-- keys"):
         insert(f"# demo\n{BEGIN}\n", "keys", "new\n")
+
+
+def test_the_page_of_x_flotilla_names_each_key() -> None:
+    page = (ROOT / "docs/x-flotilla.md").read_text()
+    options = list_extension_options() | list_application_options()
+    assert [key for key in (*options, *options["listen"]["options"]) if f"`{key}`" not in page] == []
 
 
 def test_pages_are_fresh() -> None:

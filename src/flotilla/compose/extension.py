@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The section x-flotilla of a compose file, which takes only what compose has no key for.
 
-``make docs`` writes docs/x-flotilla.md and its JSON Schema from the tables here.
+``make docs`` writes docs/x-flotilla.schema.json from the tables here.
 """
 
 from __future__ import annotations

@@ -12,7 +12,8 @@ import typing as t
 class Key(t.NamedTuple):
     """How one key of a compose file is handled.
 
-    :ivar text: what becomes of it, in Markdown; of one that is refused, what to do instead
+    :ivar text: how it differs from docker compose, in Markdown, "" if it does not or the page says so elsewhere; of one
+        that is refused, what to do instead
     :ivar option: the option of ``docker run`` that takes its value as it is, "" for none
     :ivar ignored: whether it has no effect here, and gets a warning with ``text`` as the reason
     :ivar harmless: the values for which such a key gets no warning, as they ask for what happens anyway
@@ -41,7 +42,7 @@ _ONE_BRIDGE = "all networks share one bridge of the cluster"
 _NO_LABELS = _ignored("volumes get no labels")
 _NO_DRIVER_OPTIONS = _ignored("the driver gets no options")
 _ROLLED_BACK = "a release in which a replica fails is rolled back as a whole"
-_RESOLVED = Key("docker compose resolves it")
+_RESOLVED = Key()  # by docker compose
 _WINDOWS = _refused("remove it (Windows only)")
 _HOOK = _refused("move the command to the image's entrypoint, or to a separate service that others depend on")
 _ADDRESS = Key(
@@ -73,68 +74,66 @@ BUILD_REFUSED = {
     "ssh": "give the key in `build.secrets`, or build the image yourself and set only `image`",
 }
 _BUILD_TEXTS = {
-    **{key: f"`docker build {option}`" for key, option in BUILD_OPTIONS.items()},
-    **{key: f"no effect, with a warning: {reason}" for key, reason in BUILD_IGNORED.items()},
-    **{key: f"**refused** if the image is built: {hint}" for key, hint in BUILD_REFUSED.items()},
-    "additional_contexts": "`docker build --build-context`, which docker 20.10 lacks. `service:NAME` is refused",
-    "context": "a folder, without what `.dockerignore` names. No URL",
-    "platforms": "`docker build --platform`; of several, the service's `platform` or that of the machine",
-    "secrets": "`docker build --secret`; the cluster does not store them",
+    **dict.fromkeys(BUILD_OPTIONS, ""),
+    **dict.fromkeys(BUILD_IGNORED, "no effect, with a warning"),
+    **dict.fromkeys(BUILD_REFUSED, "**refused** if the image is built"),
+    "additional_contexts": "not with docker 20.10. `service:NAME` is refused",
+    "context": "a folder, not a URL",
+    "platforms": "only one is built: the service's `platform`, or that of the machine",
+    "secrets": "the cluster does not store them",
 }
 
 #: "*" stands for a name. A key that is not listed goes with the one above it.
 KEYS: dict[str, Key] = {
-    "name": Key("name of the application (`service_application`), with which the names of its services begin"),
-    "version": Key("no effect, as with docker compose"),
+    "name": Key(),
+    "version": Key("no effect"),
     "include": _RESOLVED,
     "jobs.*": Key("a service with `schedule`. A missed run is made up once, and no two overlap"),
     "models.*": _refused("run the model as a service"),
-    "networks.*": Key("its services reach one another by name, at any port and from any machine; others do not"),
+    "networks.*": Key(),
     "networks.*.attachable": _ignored("only services and `flotilla run` can join a network", False),
     "networks.*.driver": Key("`bridge` or `overlay`. `macvlan` and `ipvlan` are refused, and others get a warning"),
     "networks.*.driver_opts": _ignored(_ONE_BRIDGE),
     "networks.*.enable_ipv4": _ignored("containers always have IPv4", True),
     "networks.*.ipam.driver": _ignored("containers have addresses of the cluster", "default"),
     "networks.*.labels": _ignored(_ONE_BRIDGE),
-    "networks.*.enable_ipv6": Key("no effect, with a warning: containers have IPv4 only"),
+    "networks.*.enable_ipv6": Key("no effect, with a warning"),
     "networks.*.external": Key("connects the applications that name it. It need not be created"),
     "networks.*.internal": Key("a service that is in no other network reaches nothing outside, and publishes no port"),
-    "networks.*.ipam": Key("no effect, with a warning: containers have addresses of the cluster"),
-    "volumes.*": Key("a volume of the machine that runs the service, with the name that docker compose gives to it"),
-    "volumes.*.driver": Key("driver of the volume, which has to be on the machines"),
-    "volumes.*.driver_opts": Key(
-        "options of its driver. A volume of type `nfs` or `cifs` keeps no service on its machine"
-    ),
+    "networks.*.ipam": Key("no effect, with a warning"),
+    "volumes.*": Key(),
+    "volumes.*.driver": Key("has to be on the machines"),
+    "volumes.*.driver_opts": Key("a volume of type `nfs` or `cifs` keeps no service on its machine"),
     "volumes.*.external": Key(
         "refused at the first deployment unless a machine has the volume; the service goes there"
     ),
     "volumes.*.labels": _NO_LABELS,
-    "configs.*": Key("a read-only file: `content`, `file` or `environment`"),
-    "configs.*.external": Key("as for `secrets`"),
+    "configs.*": Key(),
+    "configs.*.external": Key("the value of that name from `flotilla secret set`"),
     "configs.*.labels": Key("no effect"),
     "configs.*.template_driver": _refused("provide the rendered content instead"),
-    "secrets.*": Key("a read-only file: `file` or `environment`"),
+    "secrets.*": Key(),
     "secrets.*.driver": _refused("use `file` or `environment`"),
     "secrets.*.external": Key("the value of that name from `flotilla secret set`"),
     "secrets.*.labels": Key("no effect"),
     "secrets.*.template_driver": _refused("provide the rendered content instead"),
-    "services.*.annotations": _option("--annotation", "with docker 24 or podman 5"),
-    "services.*.attach": Key("no effect: `flotilla logs` shows the output of containers"),
+    "services.*.annotations": _option("--annotation", "needs docker 24 or podman 5"),
+    "services.*.attach": Key("no effect"),
     "services.*.blkio_config.weight": _option("--blkio-weight"),
     "services.*.blkio_config.weight_device": _option("--blkio-weight-device"),
     "services.*.blkio_config.device_read_bps": _option("--device-read-bps"),
     "services.*.blkio_config.device_read_iops": _option("--device-read-iops"),
     "services.*.blkio_config.device_write_bps": _option("--device-write-bps"),
     "services.*.blkio_config.device_write_iops": _option("--device-write-iops"),
-    "services.*.build": Key("the image is [built on one machine](builds.md), from which the others fetch it"),
+    "services.*.build": Key(),
     **{f"services.*.build.{key}": Key(text) for key, text in sorted(_BUILD_TEXTS.items())},
     "services.*.cap_add": _option("--cap-add"),
     "services.*.cap_drop": _option("--cap-drop"),
     "services.*.cgroup": _option("--cgroupns"),
     "services.*.cgroup_parent": _option("--cgroup-parent"),
-    "services.*.command": Key("`command`. One text is cut at an unquoted `&`, `;`, `|`, `<` or `>`, with a warning"),
-    "services.*.configs": Key("[read-only files](project-files.md#configs-and-secrets)"),
-    "services.*.container_name": _option("--name", "and a further name for other services"),
+    "services.*.command": Key(),
+    "services.*.configs": Key(),
+    "services.*.container_name": _option("--name", "also a name for other services"),
     "services.*.cpu_count": _WINDOWS,
     "services.*.cpu_percent": _WINDOWS,
     "services.*.cpu_period": _option("--cpu-period"),
@@ -142,51 +141,49 @@ KEYS: dict[str, Key] = {
     "services.*.cpu_rt_period": _option("--cpu-rt-period"),
     "services.*.cpu_rt_runtime": _option("--cpu-rt-runtime"),
     "services.*.cpu_shares": _option("--cpu-shares"),
-    "services.*.cpus": Key("`docker run --cpus`"),
+    "services.*.cpus": Key(),
     "services.*.cpuset": _option("--cpuset-cpus"),
     "services.*.credential_spec": _WINDOWS,
-    "services.*.depends_on": Key("`after`: the other one is up, or healthy if it has a health check"),
+    "services.*.depends_on": Key(),
     "services.*.depends_on.*.restart": _ignored("it keeps running while the other one is updated", False),
-    "services.*.depends_on.*.condition": Key("`service_completed_successfully` makes the other one run `once`"),
-    "services.*.deploy.endpoint_mode": Key("`endpoint_mode`: with `dnsrr` its names resolve to its replicas"),
-    "services.*.deploy.labels": _option("--label", "so they are labels of its containers, unlike in Swarm"),
-    "services.*.deploy.mode": Key("`global`; `replicated-job` and `global-job` run `once`"),
+    "services.*.depends_on.*.condition": Key(),
+    "services.*.deploy.endpoint_mode": Key("with `dnsrr` its names resolve to its replicas"),
+    "services.*.deploy.labels": _option("--label", "become labels of its containers, unlike in Swarm"),
+    "services.*.deploy.mode": Key("`global` runs on each machine; `replicated-job` and `global-job` run once"),
     "services.*.deploy.placement.constraints": Key(
         "`node.labels.KEY == VALUE` is metadata of machines. `node.platform.os == linux` always holds, `node.role` has"
         " no effect, with a warning, and others are refused"
     ),
-    "services.*.deploy.placement.max_replicas_per_node": Key("`constraints.max_per_machine`"),
-    "services.*.deploy.placement.preferences": Key("`constraints.spread_by`; only the first, by a label"),
-    "services.*.deploy.replicas": Key("`replicas`"),
-    "services.*.deploy.resources.limits": Key("`docker run --memory`, `--cpus` and `--pids-limit`"),
-    "services.*.deploy.resources.reservations": Key("`resources`: fleet reserves it"),
-    "services.*.deploy.resources.reservations.devices": Key("`docker run --gpus`"),
+    "services.*.deploy.placement.max_replicas_per_node": Key(),
+    "services.*.deploy.placement.preferences": Key("only the first counts, which spreads by a label"),
+    "services.*.deploy.replicas": Key(),
+    "services.*.deploy.resources.limits": Key(),
+    "services.*.deploy.resources.reservations": Key("are reserved on its machine"),
+    "services.*.deploy.resources.reservations.devices": Key(),
     "services.*.deploy.resources.reservations.devices.options": _NO_DRIVER_OPTIONS,
     "services.*.deploy.resources.reservations.generic_resources": _refused(
         "label the machines that have the resource, and require the label in `deploy.placement.constraints`"
     ),
-    "services.*.deploy.restart_policy": Key(
-        "`condition` is `restart`. `max_attempts` limits the restarts, and a run as long as `window` resets that"
-    ),
+    "services.*.deploy.restart_policy": Key("see [restarts](replicas.md#restarts)"),
     "services.*.deploy.restart_policy.delay": _ignored("the pause grows from a second to half a minute"),
     "services.*.deploy.rollback_config": _ignored(_ROLLED_BACK),
     "services.*.deploy.update_config.delay": _ignored("the next replica is updated as soon as one is up", "0s"),
     "services.*.deploy.update_config.failure_action": _ignored(_ROLLED_BACK, "rollback"),
     "services.*.deploy.update_config.max_failure_ratio": _ignored(_ROLLED_BACK, 0),
-    "services.*.deploy.update_config.monitor": Key("`monitor`"),
-    "services.*.deploy.update_config.order": Key("`update_order`: see [updates](replicas.md#updates)"),
-    "services.*.deploy.update_config.parallelism": Key("`parallel`"),
+    "services.*.deploy.update_config.monitor": Key("the length of [the watch](flotilla.md#releases)"),
+    "services.*.deploy.update_config.order": Key("see [updates](replicas.md#updates)"),
+    "services.*.deploy.update_config.parallelism": Key(),
     "services.*.develop": Key("no effect"),
     "services.*.device_cgroup_rules": _option("--device-cgroup-rule"),
     "services.*.devices": _option("--device"),
-    "services.*.dns": _option("--dns", "the servers that are asked for all names but those of services"),
+    "services.*.dns": _option("--dns", "is asked for all names but those of services"),
     "services.*.dns_opt": _option("--dns-option"),
     "services.*.dns_search": _option("--dns-search"),
     "services.*.domainname": _option("--domainname"),
-    "services.*.entrypoint": Key("`docker run --entrypoint`; the same warning as for `command`"),
+    "services.*.entrypoint": Key(),
     "services.*.env_file": _RESOLVED,
-    "services.*.environment": Key("stored encrypted, as `secret_environment` is; a value may have several lines"),
-    "services.*.expose": _option("--expose", "also tells a proxy the port. Other services reach all ports without it"),
+    "services.*.environment": Key(),
+    "services.*.expose": _option("--expose", "tells a route the port. Other services reach all ports without it"),
     "services.*.extends": _RESOLVED,
     "services.*.external_links": _refused(
         "share an external network, or list the service in `uses` under `x-flotilla`"
@@ -195,34 +192,31 @@ KEYS: dict[str, Key] = {
     "services.*.gpus": _option("--gpus"),
     "services.*.gpus.options": _NO_DRIVER_OPTIONS,
     "services.*.group_add": _option("--group-add"),
-    "services.*.healthcheck": Key("`health`. `CMD` needs no shell in the image"),
-    "services.*.healthcheck.disable": Key("`docker run --no-healthcheck`"),
+    "services.*.healthcheck": Key(),
+    "services.*.healthcheck.disable": Key(),
     "services.*.healthcheck.start_interval": Key(
-        "with docker 25. With any engine a check runs at least every five seconds until it has passed"
+        "needs docker 25. With any engine a check runs at least every five seconds until it has passed"
     ),
-    "services.*.healthcheck.start_period": Key("part of `health`; `start_timeout` grows with it"),
-    "services.*.hostname": _option("--hostname", "and a further name for other services"),
-    "services.*.image": Key("`image`; that of another service with `build` is the one that is built"),
+    "services.*.healthcheck.start_period": Key(),
+    "services.*.hostname": _option("--hostname", "also a name for other services"),
+    "services.*.image": Key(),
     "services.*.init": _option("--init"),
-    "services.*.ipc": _option("--ipc", "`service:NAME` is `namespaces`"),
+    "services.*.ipc": _option("--ipc"),
     "services.*.isolation": _WINDOWS,
     "services.*.label_file": _RESOLVED,
     "services.*.labels": _option("--label"),
-    "services.*.links": Key("`after`, and `uses` with that name"),
+    "services.*.links": Key(),
     "services.*.logging.driver": _option("--log-driver"),
     "services.*.logging.options": _option("--log-opt"),
     "services.*.mac_address": _option("--mac-address"),
-    "services.*.mem_limit": Key("`docker run --memory`"),
+    "services.*.mem_limit": Key(),
     "services.*.mem_reservation": _option("--memory-reservation"),
     "services.*.mem_swappiness": _option("--memory-swappiness"),
     "services.*.memswap_limit": _option("--memory-swap"),
     "services.*.models": _refused("run the model as a service"),
-    "services.*.network_mode": _option(
-        "--network",
-        "`host`, `none`, and `service:NAME` (`namespaces`). With `host`, `ports` have no effect, with a warning",
-    ),
-    "services.*.networks": Key("`networks`"),
-    "services.*.networks.*.aliases": Key("further names for other services"),
+    "services.*.network_mode": _option("--network", "with `host`, `ports` have no effect, with a warning"),
+    "services.*.networks": Key(),
+    "services.*.networks.*.aliases": Key(),
     "services.*.networks.*.driver_opts": _refused("remove it, since all networks share one bridge"),
     "services.*.networks.*.gw_priority": _ignored(_ONE_BRIDGE, 0),
     "services.*.networks.*.interface_name": _refused("remove it, since all networks share one bridge"),
@@ -234,36 +228,28 @@ KEYS: dict[str, Key] = {
     "services.*.networks.*.use_service_name_alias": _ignored("a service has its name in all its networks", True),
     "services.*.oom_kill_disable": _option("--oom-kill-disable"),
     "services.*.oom_score_adj": _option("--oom-score-adj"),
-    "services.*.pid": _option("--pid", "`service:NAME` is `namespaces`"),
+    "services.*.pid": _option("--pid"),
     "services.*.pids_limit": _option("--pids-limit"),
     "services.*.platform": _option("--platform"),
-    "services.*.ports": Key("`service_proxies`: they answer on all machines"),
-    "services.*.ports.mode": Key("`host`: `ports` of the machine that runs the service"),
+    "services.*.ports": Key(),
+    "services.*.ports.mode": Key("with `host`, only the service's machine has the port"),
     "services.*.post_start": _HOOK,
     "services.*.pre_start": _HOOK,
     "services.*.pre_stop": _HOOK,
     "services.*.privileged": _option("--privileged"),
-    "services.*.profiles": Key(
-        "docker compose resolves it; `COMPOSE_PROFILES` says which count, and the others stay as they run"
-    ),
+    "services.*.profiles": Key("services whose profile is off stay as they run"),
     "services.*.provider": _refused("run the provided resource as a service"),
-    "services.*.pull_policy": Key(
-        "`pull`; what asks for a pull at times is `always`; `build` builds at each deployment"
-    ),
+    "services.*.pull_policy": Key("a value that asks for a pull at times means `always`"),
     "services.*.pull_refresh_after": _ignored("only `pull_policy` decides when an image is pulled"),
     "services.*.read_only": _option("--read-only"),
-    "services.*.restart": Key(
-        "`restart`. Without it, what has `ports`, `expose`, or a health check and no `command`, runs `always`,"
-        " and all else until it ends with 0."
-        " With `on-failure:3` it is restarted three times, on all machines together, and then stays failed"
-    ),
+    "services.*.restart": Key("see [restarts](replicas.md#restarts)"),
     "services.*.runtime": _option("--runtime"),
-    "services.*.scale": Key("`replicas`"),
-    "services.*.secrets": Key("[read-only files](project-files.md#configs-and-secrets)"),
+    "services.*.scale": Key(),
+    "services.*.secrets": Key(),
     "services.*.security_opt": _option("--security-opt", "a seccomp profile is an absolute path on the machines"),
     "services.*.shm_size": _option("--shm-size"),
     "services.*.stdin_open": _option("--interactive"),
-    "services.*.stop_grace_period": Key("`stop_timeout`"),
+    "services.*.stop_grace_period": Key(),
     "services.*.stop_signal": _option("--stop-signal"),
     "services.*.storage_opt": _option("--storage-opt"),
     "services.*.sysctls": _option("--sysctl"),
@@ -275,9 +261,9 @@ KEYS: dict[str, Key] = {
     "services.*.user": _option("--user"),
     "services.*.userns_mode": _option("--userns"),
     "services.*.uts": _option("--uts"),
-    "services.*.volumes": Key("see [volumes and files](#volumes-and-files)"),
+    "services.*.volumes": Key(),
     "services.*.volumes.bind.create_host_path": Key(
-        "`false` refuses a `./path` that is not there, and keeps the service on the machines that have a `/path`"
+        "`false` refuses a missing `./path`, and keeps the service on machines that have a `/path`"
     ),
     "services.*.volumes.bind.recursive": _refused("remove it"),
     "services.*.volumes.consistency": Key("no effect"),

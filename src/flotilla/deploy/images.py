@@ -27,7 +27,11 @@ LEAST_COPIES = 2
 
 
 def _digest(reference: str, images: Sequence[Image]) -> str:
-    """Return a digest that all these images have, and that the reference's registry is known to have; or ""."""
+    """Return a digest that all these images have, and that the reference's registry is known to have; or "".
+
+    containerd's image store and podman do not tell whether a registry has an image, so there one that was pulled by
+    hand counts as loaded.
+    """
     # images for different architectures share a digest only if they come from one index
     is_proven = "@" in reference or len({image.architecture for image in images}) > 1
     if not is_proven and all(image.invents_digests for image in images):
