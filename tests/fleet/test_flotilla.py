@@ -544,7 +544,7 @@ def test_a_closed_port_is_a_warning_and_rolls_nothing_back(shop: Shop) -> None:
     assert json.loads(shop.ok("up", "--dry-run", "--format=json"))["addresses"][0]["answers"] is None
 
 
-def test_containers_that_answer_only_their_own_machine_are_a_problem(shop: Shop) -> None:
+def test_containers_that_answer_only_their_own_machine_are_a_problem(shop: Shop, monkeypatch) -> None:
     network, link = shop.cluster.network, Link(shop.cluster.machines[1].id, "core-b", 1420, reaches_containers=False)
     network["a"] = replace(network["a"], links=(link,))
     assert shop.ok("network").splitlines()[1].split()[-1] == "-"  # they may ignore pings
@@ -554,8 +554,17 @@ def test_containers_that_answer_only_their_own_machine_are_a_problem(shop: Shop)
     for _again in range(2):
         assert "is deployed, but has failed: the containers of core-b" in shop.refused("up")
     assert (shop.cluster.history().latest.finding, "have ufw" in shop.notices()[0]) == ("failed", True)
-    assert "The replicas are up, but the containers of core-b" in shop.refused("restart")
-    network["a"] = replace(network["a"], links=())
+    with monkeypatch.context() as patch:
+        patch.setattr("flotilla.deploy.follow.ADDRESS_SECONDS", 1)
+        assert "The replicas are up, but the containers of core-b" in shop.refused("restart")
+
+    def answer_from_now_on(*_):
+        network["a"] = replace(network["a"], links=())
+        return {}
+
+    # a busy machine may miss one round of pings
+    monkeypatch.setattr("flotilla.deploy.follow.identify_firewalls", answer_from_now_on)
+    shop.ok("restart")
     shop.ok("up")
     assert (shop.cluster.history().latest.finding, shop.notices()) == ("proved", [])
 

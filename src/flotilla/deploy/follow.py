@@ -23,6 +23,7 @@ from ..messages.losses import Loss
 from ..messages.machine_calls import decode_results
 from ..messages.releases import DEPLOYED, MONITORING, Application, ReleaseStatus
 from ..messages.service_names import name_replicas
+from ..plan.addresses import ADDRESS_SECONDS
 from ..plan.network_faults import list_faults, list_suspects
 from ..plan.release import ReleasePlan
 from ..spec.request import REQUEST_MAX, ReleaseRequest
@@ -158,10 +159,15 @@ def follow(cluster: Cluster, history: Application, number: int, observer: Observ
 
 def await_network(cluster: Cluster, application: str) -> None:
     """Return when the names and routes of all machines lead to the replicas that are up now. Raises CtlError."""
-    state, reports = cluster.network(application)
-    firewalls = identify_firewalls(cluster, list_suspects(reports))
-    if faults := list_faults(application, state.own_network, state.machines, reports, firewalls):
-        raise CtlError(f"The replicas are up, but {'; '.join(faults[:3])}")
+    end = time.monotonic() + ADDRESS_SECONDS
+    while True:
+        state, reports = cluster.network(application)
+        firewalls = identify_firewalls(cluster, list_suspects(reports))
+        if not (faults := list_faults(application, state.own_network, state.machines, reports, firewalls)):
+            return
+        if time.monotonic() >= end:
+            raise CtlError(f"The replicas are up, but {'; '.join(faults[:3])}")
+        time.sleep(0.5)
 
 
 def await_standby(cluster: Cluster, application: str, note: Callable[[str], None], seconds: float = math.inf) -> None:

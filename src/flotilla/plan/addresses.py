@@ -22,6 +22,8 @@ from ..messages.route_syntax import is_network
 from ..spec.deployment import Deployment
 from ..spec.proxy import HTTP, HTTPS
 
+#: Seconds for which the network and the addresses are tried again, as a cold start may fail requests.
+ADDRESS_SECONDS = 10.0
 #: At so many machines an address is tried; at fewer if all addresses together would take more attempts than the second.
 SAMPLE, ATTEMPTS = 5, 200
 

@@ -20,6 +20,7 @@ from ...messages.machine_requests import MachineReport, MachineRequest
 from ...messages.releases import Application, Release, ReleaseStatus, StoredUnit
 from ...messages.service_names import name_replica, short_name
 from ...plan import network_faults
+from ...plan.addresses import ADDRESS_SECONDS
 from ...plan.reachability import AddressTrial, find_lost, format_key
 from ...runtime.link import Link, MachineCall
 from ...runtime.tasks import cancel_and_wait
@@ -35,8 +36,6 @@ NEW_REPLICA_FAILURES = 5
 GATHER = 0.02  # seconds in which changes that come together are judged together
 ANSWERS_SECONDS = 3.0  # between two looks at the answers of a release that is monitored
 ASK_SECONDS = 1.0  # between two questions to machines about replicas that have yet to show something
-#: Seconds for which the network and the addresses are tried again, as a cold start may fail requests.
-ADDRESS_SECONDS = 10.0
 
 AskMachines = Callable[[Iterable[str], MachineRequest], Awaitable[dict[str, MachineReport]]]
 
