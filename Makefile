@@ -281,7 +281,7 @@ test-project-drivers: venv apt-lists base ## that scenario with Molecule's drive
 	$(BIN)/pytest -v tests/project -k container_driver
 
 .PHONY: test-laptop
-test-laptop: venv base apt-lists chromium ## exec, top, journal, drain and the page from outside, by ssh (PICTURE=docs/web.png: draw the README's)
+test-laptop: venv base apt-lists chromium ## exec, top, journal, drain and the page from outside, by ssh
 	$(BIN)/pytest -v tests/laptop
 
 .PHONY: test-team
@@ -399,7 +399,7 @@ lock: venv ## make requirements/dev.txt from dev.in (UPGRADE=1: with the newest 
 		--custom-compile-command 'make lock' $(if $(UPGRADE),--upgrade) \
 		requirements/dev.in --output-file requirements/dev.txt
 
-docs: venv ## write what documentation takes from the sources: roles' variables, fleetctl's commands, compose keys
+docs: venv ## write what documentation takes from the sources: roles' variables, compose keys
 	@$(BIN)/python tools/write_docs.py
 
 recordings: venv ## rewrite tests/recordings: the units and files that examples and test applications give

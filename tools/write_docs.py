@@ -1,9 +1,9 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Writes what documentation takes from the sources, each between two markers of its page: variables of roles, commands
-of fleetctl, and what becomes of the keys of compose files. It also writes the keys of services into their role's
-specification, and keeps the folder of certificates current."""
+"""Writes what documentation takes from the sources, each between two markers of its page: variables of roles, and
+what becomes of the keys of compose files. It also writes the keys of services into their role's specification, and
+keeps the folder of certificates current."""
 
 import dataclasses
 import json
@@ -22,7 +22,6 @@ from antsibull_docs_parser.parser import Context, parse
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.append(str(ROOT / "src"))
 
-from flotilla.cli.fleetctl.commands import COMMANDS  # noqa: E402
 from flotilla.compose import extension  # noqa: E402
 from flotilla.compose.keys import KEYS  # noqa: E402
 from flotilla.spec.keys import keys_of  # noqa: E402
@@ -283,17 +282,10 @@ def with_pki_directory() -> Iterator[tuple[Path, str]]:
                 yield path, path.read_text().replace(old, new)
 
 
-def reference() -> str:
-    """Return a table of the commands of fleetctl. Its help has their flags."""
-    rows = (f"| `{name}` | {command.text} |" for name, command in COMMANDS.items() if not command.hidden)
-    return "\n".join(["| command | |", "|---|---|", *rows]) + "\n"
-
-
 def pages() -> Iterator[tuple[Path, str]]:
     """All pages with what they should hold."""
     yield from with_pki_directory()
-    parts = [(ROOT / "docs/fleetctl.md", "commands", reference())]
-    parts.append((ROOT / "docs/from-compose.md", "keys", keys_table(KEYS)))
+    parts = [(ROOT / "docs/from-compose.md", "keys", keys_table(KEYS))]
     yield ROOT / "docs/x-flotilla.schema.json", format_extension_schema()
     texts = {SERVICE_SPECS: with_service_keys(SERVICE_SPECS.read_text())}
     yield from texts.items()

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""All commands of fleetctl with their flags, for parsing, help, completion and the list in docs/fleetctl.md."""
+"""All commands of fleetctl with their flags, for parsing, help and completion."""
 
 from __future__ import annotations
 
