@@ -1,5 +1,6 @@
 ---
 # One report of the cluster: members of etcd, machines, network, units, docker and certificates. Changes nothing on the hosts.
+# It lists what 'flotilla status' does, and does not fail for advice, such as a warning or a replica that is starting.
 #   ansible-playbook -i INVENTORY flotilla.cluster.status
 - name: Check the inventory
   ansible.builtin.import_playbook: plays/require_hosts.yml

@@ -1,7 +1,11 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Asks standby machines for promises, and gives this machine's. :mod:`..cluster.promise_rule` has the rule."""
+"""Asks standby machines for promises, and gives this machine's. :mod:`..cluster.promise_rule` has the rule.
+
+The first promiser in a cluster is named only once all machines are present and have a version that knows promises, as
+an older leader would wait for none.
+"""
 
 from __future__ import annotations
 
