@@ -13,7 +13,7 @@ ANSWERED, CLOSED, SILENT, NO_TLS = "answered", "closed", "silent", "no-tls"
 REFUSED, REJECTED, TIMED_OUT, UNRESOLVED, FAILED = "refused", "rejected", "timed-out", "unresolved", "failed"
 #: The header by which the proxy marks a response of its own (RFC 9209), where the status does not tell.
 PROXY_STATUS = ("proxy-status", "flotilla;error=destination_not_found")
-#: The header of an attempt's request. The proxy returns the status in it, and gives the response ``UNCOUNTED``:
+#: The header with an attempt's token. The proxy returns the status in it, and gives the response ``UNCOUNTED``:
 #: HAProxy counts each response by its status, and a service's figures are to show what its users have seen.
 PROBE_HEADER, UNCOUNTED = "flotilla-probe", 999
 

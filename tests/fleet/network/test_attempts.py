@@ -40,6 +40,7 @@ def find_free_port() -> int:
         ("tcp", True, b"220 hello\r\n", Result(0, c.ANSWERED)),
         ("tcp", True, None, Result(0, c.ANSWERED)),
         ("http", False, b"HTTP/1.0 404 Not Found\r\n\r\n", Result(0, c.ANSWERED, 404)),
+        ("http", False, b"HTTP/1.0 503 -\r\nflotilla-probe: 200\r\n\r\n", Result(0, c.ANSWERED, 503)),
         ("http", False, b"x" * 2**17, Result(0, c.CLOSED)),
         ("http", False, None, Result(0, c.SILENT)),
         ("https", False, b"no TLS at all\r\n\r\n", Result(0, c.NO_TLS)),
@@ -85,12 +86,15 @@ async def test_the_proxys_own_responses_are_recognized(tmp_path: Path) -> None:
     assert results == [Result(0, c.ANSWERED, 503), Result(0, c.ANSWERED, 404, is_proxy_error=True)]
 
 
-async def test_probes_are_not_among_a_services_figures(tmp_path: Path) -> None:
-    """Many small servers answer OPTIONS with 501."""
+async def test_only_probes_are_not_among_a_services_figures(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Many small servers answer OPTIONS with 501. One that passed a probe's header on to a route would get 999."""
+    monkeypatch.setattr(attempts, "read_secret", lambda: "secret")
+    heads: list[bytes] = []
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with closing(writer):
-            status = 501 if (await reader.read(4096)).startswith(b"OPTIONS") else 200
+            heads.append(head := await reader.read(4096))
+            status = 501 if head.startswith(b"OPTIONS") else 200
             writer.write(b"HTTP/1.0 %d -\r\nContent-Length: 0\r\n\r\n" % status)
 
     async def ask(opening: Awaitable[tuple[asyncio.StreamReader, asyncio.StreamWriter]], text: str) -> str:
@@ -104,7 +108,7 @@ async def test_probes_are_not_among_a_services_figures(tmp_path: Path) -> None:
     view = View(NetworkSettings("198.18.0.0/16", "198.19.0.0/16", 24, HERE, 1), "a")
     backends, counts = haproxy.map_backends(served), Counts()
     async with await asyncio.start_server(serve, HERE, 0) as server:
-        made = haproxy.configuration(view, served, False)
+        made = haproxy.configuration(view, served, False, "secret")
         (up,) = (name for name in backends if ":up:" in name)
         backend = (*made.backends[up], f"server own {HERE}:{server.sockets[0].getsockname()[1]}")
         text = replace(made, backends={**made.backends, up: backend}).text("test")
@@ -114,10 +118,12 @@ async def test_probes_are_not_among_a_services_figures(tmp_path: Path) -> None:
         with running_haproxy(file, port):
             counts.take("1", "", backends)
             results = [await attempts.make(Attempt("", HERE, port, "http", host), 0) for host in ("up", "down")]
-            for method in ("GET", "OPTIONS"):  # of users
-                await ask(asyncio.open_connection(HERE, port), f"{method} / HTTP/1.0\r\nHost: up\r\n\r\n")
+            for method, status in (("GET", "200"), ("OPTIONS", "501")):  # of users, whatever headers they send
+                text = f"{method} / HTTP/1.0\r\nHost: up\r\n{c.PROBE_HEADER}: 1\r\n\r\n"
+                assert (await ask(asyncio.open_connection(HERE, port), text)).split()[1] == status
             table = await ask(asyncio.open_unix_connection(tmp_path / "admin"), "show stat -1 2 -1\n")
     assert [one.status for one in results] == [501, 503]
+    assert c.PROBE_HEADER.encode() not in b"".join(heads)
     assert [(one.requests, one.errors) for one in counts.take("1", table, backends).values()] == [(2, 1)]
 
 

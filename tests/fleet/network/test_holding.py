@@ -120,7 +120,7 @@ async def machine(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Machine]:
             monkeypatch.setattr(proxy, name, getattr(proxy, name).replace(haproxy.DIRECTORY, folder))
         monkeypatch.setattr(proxy, "FILE", Path(folder, "haproxy.cfg"))
         monkeypatch.setattr(proxy, "run", made.run)
-        monkeypatch.setattr(proxy, "_read_cookie_secret", lambda: "secret")
+        monkeypatch.setattr(proxy, "read_secret", lambda: "secret")
         monkeypatch.setattr(holding, "RESOLVER_PORT", udp.getsockname()[1])
         monkeypatch.setattr(holding, "MOST_WAITING", MOST)
         monkeypatch.setattr(holding, "BATCH", 1)

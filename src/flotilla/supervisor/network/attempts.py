@@ -20,13 +20,15 @@ import dns.rdatatype
 from ...messages import connections as c
 from ...messages.connections import Attempt, Result
 from . import namespace
+from .proxy import read_secret
+from .route_rules import derive_probe_token
 
 #: Seconds for a connection, in which a lost SYN is sent again, and then for a response.
 CONNECT_SECONDS, RESPONSE_SECONDS = 2.5, 2.0
 #: Seconds to wait for what may never come: the reply to a datagram, or the end of a connection.
 QUIET_SECONDS = 0.2
 _STATUS_LINE = re.compile(rb"HTTP/1\.[01] (\d{3})")
-_TRUE_STATUS = re.compile(rf"\r\n{c.PROBE_HEADER}: (\d{{3}})\r\n".encode())
+_TRUE_STATUS = re.compile(rf"HTTP/1\.[01] {c.UNCOUNTED}.*\r\n{c.PROBE_HEADER}: (\d{{3}})\r\n".encode(), re.DOTALL)
 _REJECTIONS = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EACCES, errno.EPERM)
 
 
@@ -52,7 +54,7 @@ async def _resolve(path: str, resolver: str, name: str) -> str:
 
 
 def _make_tls_context() -> ssl.SSLContext:
-    """Return one that takes any certificate: a private CA is as good as any, and nothing secret is sent."""
+    """Return one that takes any certificate: a private CA is as good as any, and the token opens nothing."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     return context
@@ -68,7 +70,8 @@ async def _send_request(connection: socket.socket, attempt: Attempt, index: int)
     except (ssl.SSLError, ConnectionError):
         return Result(index, c.NO_TLS)
     with closing(writer):
-        headers = f"Host: {attempt.host}\r\nUser-Agent: flotilla\r\n{c.PROBE_HEADER}: 1\r\nConnection: close\r\n"
+        token = derive_probe_token(read_secret())
+        headers = f"Host: {attempt.host}\r\nUser-Agent: flotilla\r\n{c.PROBE_HEADER}: {token}\r\nConnection: close\r\n"
         writer.write(f"OPTIONS {attempt.path or '/'} HTTP/1.1\r\n{headers}\r\n".encode())
         try:
             head = await reader.readuntil(b"\r\n\r\n")
@@ -76,7 +79,7 @@ async def _send_request(connection: socket.socket, attempt: Attempt, index: int)
             head = b""
         finally:
             writer.transport.abort()
-    if not (match := _TRUE_STATUS.search(head) or _STATUS_LINE.match(head)):
+    if not (match := _TRUE_STATUS.match(head) or _STATUS_LINE.match(head)):
         return Result(index, c.CLOSED)
     return Result(index, c.ANSWERED, int(match[1]), ": ".join(c.PROXY_STATUS).encode() in head.lower())
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import dataclass, field, replace
 
 from ...common.network import NO_OPTIONS, RELAY_ADDRESS, Route, RouteOptions, access_log, has_metadata
-from ...messages.connections import PROBE_HEADER, PROXY_STATUS, UNCOUNTED
+from ...messages.connections import PROXY_STATUS
 from ...spec.proxy import HTTP, HTTPS
 from . import holding, route_rules, strictness
 from .checks import is_route
@@ -56,13 +56,6 @@ _ACCESS_LOG = (
     "no log",
     "log /run/systemd/journal/dev-log format raw local0 notice notice",
     """log-format '<30>%[var(txn.log)]: %[var(txn.client)] "%HM %[var(txn.host)]%HPO" %ST %B %Ta ms %si'""",
-)
-_IS_PROBE = "{ var(txn.is_probe) -m found }"
-_HIDE_PROBES = (
-    f"http-request set-var(txn.is_probe) bool(1) if METH_OPTIONS {{ req.fhdr({PROBE_HEADER}) -m found }}",
-    f"http-request set-log-level silent if {_IS_PROBE}",
-    f"http-after-response set-header {PROBE_HEADER} %[status] if {_IS_PROBE}",
-    f"http-after-response set-status {UNCOUNTED} if {_IS_PROBE}",
 )
 _HEAD = (
     "global",
@@ -265,14 +258,14 @@ def _needs_exact_path(route: Route, guarded: Sequence[Route]) -> bool:
     return route.options.strip_path or any(one.takes_host(route.host) for one in above)
 
 
-def _backend(application: str, route: Route, is_exact: bool) -> Iterator[str]:
+def _backend(application: str, route: Route, is_exact: bool, secret: str) -> Iterator[str]:
     yield from (f"mode {route.mode}", "balance roundrobin")
     if route.options.timeout or route.options.grpc:
         yield f"timeout {'server' if route.mode == 'http' else 'tunnel'} {_timeout(route)}s"
     if route.options.access_log:
         yield f"http-request set-var(txn.log) str({access_log(application)})"
         yield "http-request set-log-level notice"
-    yield from _HIDE_PROBES if route.mode == "http" else ()
+    yield from route_rules.hide_probes(route, secret)
     yield from route_rules.identify_client(route)
     yield from _guards(route)
     if route.mode != "http":
@@ -450,7 +443,7 @@ def _with_holding(made: Configuration, view: View, backends: Mapping[str, Served
 def configuration(view: View, served: Sequence[Served], has_ipv6: bool, secret: str = "") -> Configuration:
     """Return the configuration for routes that :func:`select` has chosen; an empty one for none.
 
-    :param secret: which all machines have, for the cookies of sticky routes
+    :param secret: which all machines have, for the cookies of sticky routes and for probes
     """
     ports: dict[tuple[str, int], list[Served]] = {}
     backends: dict[str, Served] = {}
@@ -476,7 +469,7 @@ def configuration(view: View, served: Sequence[Served], has_ipv6: bool, secret: 
         (*_HEAD, *_user_lists(routes), *frontends, *relays) if served or relays else (),
         {
             name: (
-                *_backend(*one, name in exact),
+                *_backend(*one, name in exact, secret),
                 *route_rules.keep_sessions(*one, secret),
                 *route_rules.prepare_connection(one[1]),
                 *_answer(one[1]),

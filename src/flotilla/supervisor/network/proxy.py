@@ -60,8 +60,8 @@ def _certificate(application: str, route: Route) -> Path:
     return Path(CERTIFICATES, certificates_group(application), certificate_file(route.host))
 
 
-def _read_cookie_secret() -> str:
-    """Return the secret for the cookies of sticky routes; "" if the machine lacks the cluster's key."""
+def read_secret() -> str:
+    """Return the secret for the cookies of sticky routes and for probes; "" if the machine lacks the cluster's key."""
     try:
         return Cipher().derive_key("cookies of sticky routes")
     except FileError:
@@ -184,7 +184,7 @@ class Proxy:
                 if error := _bind_error(route.address, port):
                     return f"cannot listen at port {port} ({error}): {_FREE_IT}"
             self._free.add((route.address, route.ports))
-        if route.options.sticky and not _read_cookie_secret():
+        if route.options.sticky and not read_secret():
             return "cannot read the cluster's key for files, which sticky_sessions needs: run site.yml"
         return self._refused.get((application, route), "")
 
@@ -246,7 +246,7 @@ class Proxy:
         served, self.errors = self.select(view)
         served = [one for one in served if one[1].protocol == "tcp"]
         self.backends = haproxy.map_backends(served)
-        wanted = haproxy.configuration(view, served, os.path.exists(HAS_IPV6), _read_cookie_secret())
+        wanted = haproxy.configuration(view, served, os.path.exists(HAS_IPV6), read_secret())
         lists = self._certificates(served)
         # with the program, as a reload starts the one that an update has installed
         parts = wanted.lines, wanted.backends, wanted.holding, lists, _identify_program()

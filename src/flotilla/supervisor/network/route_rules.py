@@ -9,6 +9,7 @@ import hashlib
 from collections.abc import Iterator
 
 from ...common.network import Route
+from ...messages.connections import PROBE_HEADER, UNCOUNTED
 from ...messages.route_syntax import parse_rate
 
 #: The clients that a rate limit keeps count of; the one that was seen longest ago makes room.
@@ -16,6 +17,24 @@ _COUNTED_CLIENTS = "100k"
 #: Fits a request that names its host by an address.
 BY_ADDRESS = "{ var(txn.host) -m reg '^[0-9.]+$|:' }"
 _FORWARDED_FOR = "req.hdr_ip(x-forwarded-for,-1)"
+
+
+def derive_probe_token(secret: str) -> str:
+    """Return the value of ``PROBE_HEADER`` by which the proxy tells the cluster's own probes from clients."""
+    return hashlib.sha256(f"{secret}:probes".encode()).hexdigest()
+
+
+def hide_probes(route: Route, secret: str) -> Iterator[str]:
+    """Yield the rules that keep the cluster's own probes out of the figures and the access log."""
+    if route.mode != "http" or not secret:
+        return
+    has_token = f"{{ req.fhdr({PROBE_HEADER}) -m str {derive_probe_token(secret)} }}"
+    is_probe = "{ var(txn.is_probe) -m found }"
+    yield f"http-request set-var(txn.is_probe) bool(1) if METH_OPTIONS {has_token}"
+    yield f"http-request del-header {PROBE_HEADER}"  # a service may show it, or pass it on to another route
+    yield f"http-request set-log-level silent if {is_probe}"
+    yield f"http-after-response set-header {PROBE_HEADER} %[status] if {is_probe}"
+    yield f"http-after-response set-status {UNCOUNTED} if {is_probe}"
 
 
 def identify_client(route: Route) -> Iterator[str]:
