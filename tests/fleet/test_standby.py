@@ -144,6 +144,31 @@ def test_a_drain_ends_when_the_standby_is_back(shop: Shop, role: str) -> None:
     assert time.monotonic() - begun < standby.PATIENCE / 2
 
 
+def read_state(shop: Shop, machine: str) -> str:
+    return next(
+        one["state"] for one in json.loads(shop("status", "--format=json")[1])["machines"] if one["name"] == machine
+    )
+
+
+def test_a_machine_is_draining_while_it_has_the_standby_copy(shop: Shop, second: str) -> None:
+    shop.cluster.held = {(letter, "receive-snapshot", False) for letter in "bc" if letter != second}
+    machine = f"core-{second}"
+    shop.cluster.run(shop.cluster.api.set_drain(second * 32, True, moves_volumes=True))
+    assert read_state(shop, machine) == "draining"
+    shop.cluster.held = set()
+    shop.ok("drain", machine)
+    assert read_state(shop, machine) == "drained"
+
+
+def test_a_machine_is_draining_while_it_has_data_that_cannot_move(shop: Shop) -> None:
+    shop.cluster.volumes["a"] = {"shop_data"}
+    write(shop, "{}")
+    shop.ok("up", "--monitor=0")
+    shop.ok("drain", "core-b", "core-c")
+    shop.refused("drain", "core-a")
+    assert (runs_on(shop), status(shop).host, read_state(shop, "core-a")) == ("", "core-a", "draining")
+
+
 def test_a_drain_fails_if_no_machine_is_left_for_the_standby(shop: Shop, second: str) -> None:
     (third,) = {"b", "c"} - {second}
     said = shop.refused("drain", f"core-{third}", f"core-{second}")  # in this order the copy cannot go to the third

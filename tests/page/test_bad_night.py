@@ -52,6 +52,13 @@ def deploy_database(shop: Shop) -> None:
     shop.up(1, DB)
 
 
+def deploy_with_standby(shop: Shop) -> None:
+    shop.cluster.volumes["a"] = {"shop_data"}
+    text = f"{{name: shop, services: {{{DB}}}, volumes: {{data: }}, x-flotilla: {{db: {{standby: 1h}}}}}}"
+    (shop.folder / "compose.yaml").write_text(text)
+    shop.ok("up")
+
+
 def read_status(shop: Shop) -> dict:
     return json.loads(shop("status", "--format=json")[1])
 
@@ -69,6 +76,18 @@ async def test_a_drain_shows_what_is_left_and_then_its_end(shop: Shop) -> None:
         await page.shows("#machines", "core-a drained .*shop-db@1")
         assert not re.search(r"@( |$)", await page.text("#machines")), "a template is no stopped service"
         assert await page.js(FOCUSED) == "Undrain"
+
+
+async def test_a_drain_names_the_standby_copy_that_it_waits_for(shop: Shop) -> None:
+    deploy_with_standby(shop)
+    (host,) = {one.standby.host for one in shop.cluster.run(shop.cluster.api.volumes.statuses())} - {""}
+    shop.cluster.held = {(letter, "receive-snapshot", False) for letter in "bc" if letter != host[-1]}
+    async with open_page(shop.cluster.socket, "--write") as page:
+        for text in ("Machines", host, "Drain"):
+            await page.click(text)
+        await page.shows("#detail", "State draining Left shop_data.standby Address")
+        shop.cluster.held = set()
+        await page.shows("#detail", "State drained Address")
 
 
 async def test_the_first_screen_has_the_words_of_the_commands(shop: Shop) -> None:
@@ -233,10 +252,7 @@ async def test_on_a_phone_a_service_is_restarted_and_an_update_watched(
 
 
 async def test_the_notice_of_a_failover_ends_with_its_application(shop: Shop) -> None:
-    shop.cluster.volumes["a"] = {"shop_data"}
-    text = f"{{name: shop, services: {{{DB}}}, volumes: {{data: }}, x-flotilla: {{db: {{standby: 1h}}}}}}"
-    (shop.folder / "compose.yaml").write_text(text)
-    shop.ok("up")
+    deploy_with_standby(shop)
     async with open_page(shop.cluster.socket) as page:
         shop.cluster.run(shop.cluster.machines[0].die())
         assert "VOLUME" not in await page.shows("#trouble", "shop has started on core-[bc] with its standby copy", 60)

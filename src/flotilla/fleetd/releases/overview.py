@@ -15,6 +15,7 @@ from ...messages.overview import AddressView, ApplicationView, MachineView, Rele
 from ...messages.releases import Application, Replica, StoredUnit
 from ...messages.service_names import name_replica, short_name, with_replica_names
 from ...plan.addresses import Address
+from ..data.users import Users
 from ..leader.job_notices import find_record, is_scheduled
 from ..leader.notices import missed
 from ..leader.records import ClusterRecords
@@ -106,6 +107,18 @@ def describe_application(
     )
 
 
+def _list_busy(records: ClusterRecords) -> set[str]:
+    """Return the ids of the machines that have units, or data that a drain has yet to take from them."""
+    busy = {one.machine for one in records.states.values()}
+    # between the stop of a replica and the end of its volume's move, no unit shows that something is left
+    busy |= {one.machine for one in records.volumes.values() if one.move or one.fails_drain}
+    if vacated := set(filter(records.is_vacated, records.presence.keys() - busy)):
+        users = Users(records)
+        busy |= vacated & {own.copy.machine for own in users.protected.values() if own.copy}
+        busy |= {machine for machine in vacated if any(users.plan_drain(machine))}
+    return busy
+
+
 def list_machines(records: ClusterRecords) -> list[MachineView]:
     """Return the machines that are present or missed, by name."""
     running = (one for one in records.states.values() if one.active == "active" and one.name in records.units)
@@ -113,10 +126,7 @@ def list_machines(records: ClusterRecords) -> list[MachineView]:
         Counter(one.machine for one in running if records.units[one.name].claims.container),
         records.machines(),
     )
-    # between the stop of a replica and the end of its volume's move, no unit shows that something is left
-    busy = {one.machine for one in records.states.values()}
-    busy |= {one.machine for one in records.volumes.values() if one.move or one.fails_drain}
-    machines = []
+    machines, busy = [], _list_busy(records)
     for machine, place in missed(records.places.get("", {}), records).items():
         one = present.get(machine)
         drain = "draining" if machine in busy else "drained"

@@ -69,9 +69,10 @@ function drawMachine(id) {
   const state = presence.has(id) || isGone(id) ? machineState(id) : "";
   const pairs = Object.entries({ ...machine.metadata, ...Object.fromEntries(metadata.get(id) ?? []) }).filter(([, value]) => value);
   const volumes = listVolumes().filter(({ volume }) => volume.machine === id);
-  const left = drains.has(id) ? [...states].filter(([, places]) => places.has(id)).map(([name]) => short(name)) : [];
+  const copies = (cluster.data?.volumes ?? []).filter(({ kind, volume }) => kind === "standby" && volume.machine === id).map(({ volume }) => volume.name);
+  const left = [...[...states].filter(([, places]) => places.has(id)).map(([name]) => short(name)), ...copies];
   const facts = {
-    State: state && wrong(state, state === "gone" || state === "faulty"), Left: left.join(", "),
+    State: state && wrong(state, state === "gone" || state === "faulty"), Left: drains.has(id) && state !== "drained" && left.join(", "),
     Address: machine.primaryIP ?? notices.machines[id]?.split("/").pop(), Load: shown.load?.[MACHINE], Id: state && id,
     Metadata: pairs.map((pair) => pair.join("=")).join(", "), Certificates: machine.certificatesEnd && `until ${day(machine.certificatesEnd)}`,
     Warnings: machine.warnings?.join("; "),
