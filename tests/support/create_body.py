@@ -8,6 +8,7 @@ from unittest import mock
 
 from flotilla.spec.container import ContainerConfig
 from flotilla.spec.replica import ReplicaSpec
+from flotilla.supervisor import host
 from flotilla.supervisor.factory import Factory
 from flotilla.supervisor.inspection import LEASE_LABEL
 
@@ -16,4 +17,5 @@ async def create_body(spec: ReplicaSpec, **joined: Any) -> dict[str, Any]:
     """Return the request's body; ``joined`` are the settings that the machine's network gives the container."""
     network = mock.AsyncMock()
     network.join.return_value = ContainerConfig(labels={LEASE_LABEL: "10.68.0.2"}, **joined)
-    return await Factory(mock.AsyncMock(), mock.AsyncMock(), network, "machine")._build_body(spec, spec.image, "")
+    with mock.patch.object(host, "ROOT", "/nonexistent"):  # a machine without files of units
+        return await Factory(mock.AsyncMock(), mock.AsyncMock(), network, "machine")._build_body(spec, spec.image, "")
