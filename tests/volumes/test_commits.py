@@ -113,11 +113,13 @@ class Faults:
 
     def fill_standby(self):
         """The pool's file is sparse, so this takes nothing of the real disk."""
-        self.lab.on(self.standby, f"fallocate --length=$(df -B1 --output=avail {POOL} | tail -1) {POOL}/filler || :")
+        # btrfs gives all of a request or nothing, and has less than df says
+        fill = f"while fallocate --length=$size $(mktemp {POOL}/filler.XXXXXX); do :; done"
+        self.lab.on(self.standby, f"for size in 8G 512M 32M 1M; do {fill}; done")
         try:
             self._await_interval()
         finally:
-            self.lab.on(self.standby, f"rm {POOL}/filler")
+            self.lab.on(self.standby, f"rm {POOL}/filler.*")
 
     def lose_quorum(self):
         try:
