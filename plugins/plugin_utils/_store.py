@@ -159,7 +159,8 @@ class Store:
             raise ValueError(f"{path} is encrypted with a passphrase, and this run has {seen}: set pki_ca_passphrase")
         raise ValueError(
             f"{path} is encrypted with ansible-vault, and no vault password of this run decrypts it: give the"
-            " right one with --ask-vault-pass or --vault-password-file, or restore the file if it is damaged"
+            " right one with --ask-vault-pass or --vault-password-file, or restore the file if it is damaged. If"
+            " the password is lost, move the folder away and run flotilla.cluster.recover_secrets"
         )
 
     def exists(self, path: str) -> bool:
@@ -211,6 +212,10 @@ class Store:
 
     def _protected(self, path: str, content: bytes) -> bytes:
         password = self.password_for(path)
+        # only a file that it decrypts shows that a password has no typo
+        is_first = os.path.dirname(os.path.abspath(path)) in self._patterns and not any(self.secret_files().values())
+        if password and password.is_typed and is_first:
+            _vault.confirm(password)
         if self.passphrase and content.startswith(PLAIN_KEY):
             content = _with_passphrase(content, self.passphrase.encode())
         if password is None or (password.label == PASSPHRASE_ID and content.startswith(ENCRYPTED_KEY)):

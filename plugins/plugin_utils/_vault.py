@@ -10,17 +10,19 @@ from __future__ import annotations
 import dataclasses
 import typing as t
 
-from ansible.errors import AnsibleError
+from ansible.errors import AnsibleError, AnsiblePromptInterrupt
 from ansible.parsing import vault
 from ansible.template import Templar, trust_as_template
+from ansible.utils.display import Display
 
 
 @dataclasses.dataclass(frozen=True)
 class Password:
-    """A password in the format of ansible-vault, and its vault id."""
+    """A password in the format of ansible-vault, and its vault id. ``is_typed``: it was given at a prompt."""
 
     label: str
     secret: bytes = dataclasses.field(repr=False)
+    is_typed: bool = False
 
 
 def list_passwords() -> list[Password]:
@@ -30,12 +32,27 @@ def list_passwords() -> list[Password]:
     ``--ask-vault-pass`` has read. The context's names are public, but ansible-core's manual does not have them.
     """
     try:
-        return [Password(str(label), bytes(one.bytes)) for label, one in vault.VaultSecretsContext.current().secrets]
+        return [
+            Password(str(label), bytes(one.bytes), isinstance(one, vault.PromptVaultSecret))
+            for label, one in vault.VaultSecretsContext.current().secrets
+        ]
     except (AttributeError, ReferenceError, TypeError) as error:
         raise ValueError(
             f"this version of ansible-core has changed how plugins use ansible-vault ({error}): update the collection"
             " flotilla.cluster, or use a version of ansible-core that its docs/support.md names"
         ) from None
+
+
+def confirm(password: Password) -> None:
+    """Ask for a typed password again, as ansible-playbook asks only once. Raises AnsibleError if the two differ."""
+    try:
+        again = Display().prompt_until("To encrypt the cluster's secrets, repeat the Vault password: ", private=True)
+    except AnsiblePromptInterrupt:
+        raise
+    except AnsibleError:  # there is no terminal, so a program has given the password
+        return
+    if again.strip() != password.secret:
+        raise AnsibleError("the two vault passwords differ, so nothing was encrypted: run the command again")
 
 
 def _evaluate(expression: str, **variables: str) -> t.Any:

@@ -9,8 +9,10 @@ from __future__ import annotations
 
 import os
 import subprocess
+from unittest import mock
 
 import pytest
+from ansible.errors import AnsibleError, AnsiblePromptNoninteractive
 from ansible.parsing.vault import VaultLib, VaultSecret
 from ansible_collections.flotilla.cluster.plugins.plugin_utils import _vault
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import untracked
@@ -151,3 +153,14 @@ def test_any_bytes_pass_between_the_filters_and_ansible_vault(content):
 def test_a_damaged_file_is_not_taken_for_its_plain_text(damage):
     password = _vault.Password("team", b"any")
     assert _vault.decrypt(_vault.encrypt(b"text", password) + damage, password) is None
+
+
+@pytest.mark.parametrize("answer", [b"typed", AnsiblePromptNoninteractive("no terminal")])
+def test_a_typed_password_is_asked_for_again_before_it_encrypts_the_first_secret(tmp_path, monkeypatch, answer):
+    monkeypatch.setattr(_vault.Display, "prompt_until", prompt := mock.Mock(side_effect=[b"typo", answer]))
+    store = Store(str(tmp_path), vault_passwords=lambda: [_vault.Password("default", b"typed", is_typed=True)])
+    with pytest.raises(AnsibleError, match="passwords differ"):
+        fill(store)
+    assert not list(tmp_path.iterdir())
+    fill(store)
+    assert (prompt.call_count, set(store.secret_files().values())) == (2, {True})
