@@ -11,6 +11,8 @@ BIN := .venv/bin
 export PATH := $(CURDIR)/$(BIN):$(PATH)
 # Container images often set this. Each of the hundreds of processes that the tests start would compile Ansible again.
 unexport PYTHONDONTWRITEBYTECODE
+# Plays create no secrets in a CI job, and the clusters that are made here need some.
+unexport CI
 
 .PHONY: help
 help: ## list the targets

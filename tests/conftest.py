@@ -16,6 +16,8 @@ settings.register_profile(
     "flotilla", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize="TEST_SEED" not in os.environ
 )
 settings.load_profile("flotilla")
+# plays create no secrets in a CI job
+os.environ.pop("CI", None)
 
 
 def pytest_configure(config: pytest.Config) -> None:

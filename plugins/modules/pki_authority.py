@@ -45,7 +45,7 @@ options:
   read_only:
     description:
       - Whether to fail instead of creating or rotating an authority. One that is due for renewal stays as it is.
-      - By default it does so with O(secrets), and in AWX, which deletes its copy of a project.
+      - By default it does so with O(secrets), and in AWX and CI jobs, which lose their checkout.
     type: bool
   authority_days:
     description: Days that a new authority is valid.

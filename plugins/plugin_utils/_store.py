@@ -57,6 +57,8 @@ RANGES = "network.json"
 KEYS, PASSWORDS = ("/*.key*",), ("/root*", "/files*", "/fleet-*")
 #: What is being written.
 DRAFTS = "/.flotilla.*"
+#: Most CI services set the first. The others are those of Jenkins, Azure Pipelines, TeamCity and AWS CodeBuild.
+_CI_VARIABLES = ("CI", "JENKINS_NODE_COOKIE", "TF_BUILD", "TEAMCITY_VERSION", "CODEBUILD_BUILD_ID")
 
 
 def _begins(path: str, *headers: bytes) -> bool:
@@ -86,6 +88,12 @@ def is_writable(path: str) -> bool:
     while not os.path.exists(folder):
         folder = os.path.dirname(folder)
     return os.access(folder, os.W_OK | os.X_OK)
+
+
+def _is_ci_job() -> bool:
+    """Return whether this is a job of a CI service. molecule's clusters end with the job, as their secrets do."""
+    is_job = any(os.environ.get(name, "").lower() not in ("", "0", "false") for name in _CI_VARIABLES)
+    return is_job and "MOLECULE_EPHEMERAL_DIRECTORY" not in os.environ
 
 
 def _with_passphrase(key: bytes, passphrase: bytes) -> bytes:
@@ -240,6 +248,11 @@ class Store:
             return (
                 f"AWX deletes its copy of the project after the job: {elsewhere}, or set pki_read_only to false if the"
                 " folder is on a volume that stays"
+            )
+        if of_cluster and self.read_only is None and _is_ci_job():
+            return (
+                f"a CI job loses its checkout: {elsewhere}, or set pki_read_only to false if the job commits the folder"
+                " or throws the cluster away"
             )
         if not is_writable(path):
             return f"this user cannot write there: {elsewhere}"

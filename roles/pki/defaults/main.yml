@@ -15,7 +15,7 @@ pki_ca_passphrase: ""
 # Texts that take the place of the files in pki_directory, by their names, such as etcd-users/root.
 pki_secrets: {}
 
-# Whether plays refuse to create or rotate secrets. By default they do in AWX, and with pki_secrets.
+# Whether plays refuse to create or rotate secrets. By default they do in AWX and CI jobs, and with pki_secrets.
 pki_read_only:
 
 # Days that a new CA is valid.

@@ -32,8 +32,8 @@ argument_specs:
         type: dict
         default: {}
       pki_read_only:
-        description: Whether plays refuse to create or rotate secrets. By default they do in AWX, which deletes its copy
-          of a project, and with O(pki_secrets).
+        description: Whether plays refuse to create or rotate secrets. By default they do in AWX and CI jobs, which lose
+          their checkout, and with O(pki_secrets).
         type: bool
       pki_ca_days:
         description: Days that a new CA is valid.

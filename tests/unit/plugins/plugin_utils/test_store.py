@@ -164,3 +164,14 @@ def test_a_typed_password_is_asked_for_again_before_it_encrypts_the_first_secret
     assert not list(tmp_path.iterdir())
     fill(store)
     assert (prompt.call_count, set(store.secret_files().values())) == (2, {True})
+
+
+def test_a_ci_job_creates_no_secret_unless_it_is_told_to_or_runs_molecule(tmp_path, monkeypatch):
+    monkeypatch.setenv("CI", "true")
+    store = Store(str(tmp_path))
+    with pytest.raises(ValueError, match="a CI job loses its checkout"):
+        store.create(path := store.path("etcd-users/root"), b"text")
+    assert store.takes_note(store.path("fleetctl.conf")), "the job's next step may be flotilla up"
+    assert Store(str(tmp_path), read_only=False).refusal(path) == ""
+    monkeypatch.setenv("MOLECULE_EPHEMERAL_DIRECTORY", str(tmp_path))
+    assert store.refusal(path) == ""
