@@ -135,8 +135,9 @@ class ActionModule(ActionBase):
         machines = [
             str(hosts.hosts[name].values.get("ansible_host") or name) for name in itertools.islice(alike, fleetctl.MOST)
         ]
-        if machines:
-            disk.note(path, fleetctl.context(path, machines, connection.get_option))
+        copy = fleetctl.locate_settings(own.values["pki_directory"], hostvars[current].get("inventory_file") or "")
+        for one in dict.fromkeys((path, copy)) if machines else ():
+            disk.note(one, fleetctl.context(one, machines, connection.get_option))
 
     def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:
         """Return what RETURN of the module describes."""

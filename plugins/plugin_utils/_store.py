@@ -50,7 +50,7 @@ USERS = "etcd-users"
 
 # Patterns of git. Those of secrets also match NAME.old, NAME.next and an editor's copies.
 #: Files that hold no secret, and that only this controller needs.
-LOCAL = ("/keys.json*", "/fleetctl.conf", "/.rotation")
+LOCAL = ("/keys.json*", "/fleetctl.conf", "/fleetctl.*.conf", "/.rotation")
 #: The ranges of the network: no secret, and for all controllers.
 RANGES = "network.json"
 #: The secrets in pki_directory, and those in the folder of passwords.

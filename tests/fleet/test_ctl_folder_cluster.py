@@ -137,3 +137,15 @@ def test_the_machines_of_another_inventory_or_branch_are_not_reached(folder):
     (folder / "inventory.yml").write_text("machines: {hosts: {a: {ansible_host: 192.0.2.11}}}  # was 192.0.2.1")
     with pytest.raises(CtlError, match=r"leads to 192\.0\.2\.1,192\.0\.2\.2, which .*inventory\.yml does not have"):
         read()
+
+
+def test_the_last_run_does_not_decide_between_two_inventories(folder):
+    cluster = write(folder, TUNNEL="a").parent
+    for name, tunnel in {"live.yml": "a", "same.yml": "b,a", "test.yml": "c"}.items():
+        (folder / name).touch()
+        (cluster / f"fleetctl.{name}.conf").write_text(f"FLEETCTL_TUNNEL={tunnel}\n")
+    with pytest.raises(CtlError, match=r"several clusters: choose one with --cluster=\S+fleetctl.live.yml.conf or"):
+        read()
+    assert read(f"--cluster={cluster}/fleetctl.test.yml.conf").text("tunnel") == "c"
+    (folder / "test.yml").unlink()
+    assert read().text("tunnel") == "a"

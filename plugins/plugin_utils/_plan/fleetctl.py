@@ -16,9 +16,19 @@ SAME = ("ansible_user", "ansible_port", "ansible_ssh_private_key_file", "ansible
 MOST = 3
 
 
-def locate_settings(pki_directory: str) -> str:
-    """Return the path of the file that :func:`context` fills."""
-    return os.path.join(pki_directory, "fleetctl.conf")
+def locate_settings(pki_directory: str, inventory: str = "") -> str:
+    """Return the path of the file that :func:`context` fills, or of its copy for an inventory.
+
+    By the copies the commands see that inventories of two clusters share a folder. inventory.yml needs none, as they
+    read it.
+    """
+    name = os.path.basename(inventory)
+    return os.path.join(pki_directory, "fleetctl.conf" if name in ("", "inventory.yml") else f"fleetctl.{name}.conf")
+
+
+def is_overridden(environment: t.Mapping[str, str]) -> bool:
+    """Return whether a variable names a cluster, so that the commands do not look for one in their folder."""
+    return any(environment.get(f"FLEETCTL_{name}") for name in ("CLUSTER", "TUNNEL", "ENDPOINT", "ACCESS_KEY"))
 
 
 def is_found_from(folder: str, path: str) -> bool:

@@ -11,6 +11,8 @@ left out, and calls nothing healthy that no task has waited for.
 from __future__ import annotations
 
 import dataclasses
+import fnmatch
+import os
 import re
 import shlex
 import textwrap
@@ -300,7 +302,11 @@ def plan_site(
     hosts = {step.name: step.hosts for step in done}
     results = {name: gathered[name]["__flotilla_services"]["services"] for name in hosts.get("services", ())}
     signing = gathered[hosts["sign"][0]]["__pki_signed"] if "sign" in hosts else {}
-    settings = fleetctl.locate_settings(host.values["pki_directory"])
+    folder = host.values["pki_directory"]
+    copies = fnmatch.filter(controller.list_names(folder), "fleetctl.*.conf")
+    is_shared = len(copies) > 1
+    own = (fleetctl.locate_settings(folder, source) for source in inventories if is_shared)
+    settings = next(filter(controller.exists, own), fleetctl.locate_settings(folder))
     run = Run(
         outlines={name: Outline(**outline) for name, outline in outlines.items()},
         units={name: [Unit.of(*item) for item in result.items()] for name, result in results.items()},
@@ -309,7 +315,8 @@ def plan_site(
         new_authorities=list(signing.get("made", ())),
         left_out=list(left_out),
         warnings=list(warnings),
-        is_cluster_found=fleetctl.is_found_from(here, settings),
+        is_cluster_found=fleetctl.is_found_from(here, settings)
+        and not (is_shared or fleetctl.is_overridden(os.environ)),
         client_settings=settings if controller.exists(settings) else "",
         has_new_snapshot="etcd" not in left_out
         and etcd_daily.plan_etcd_daily(host, cluster, controller, here).name != "",

@@ -8,6 +8,7 @@ Nobody has named that file, and it may have come with a clone or an archive. So 
 
 from __future__ import annotations
 
+import itertools
 import os
 import re
 import shlex
@@ -54,6 +55,16 @@ def _has_other_machines(inventory: Path, tunnel: str) -> bool:
     return has_addresses and hosts.isdisjoint(re.findall(r"[\w.:-]*[\w.]", text))
 
 
+def _refuse_shared(cluster: Path, folder: Path) -> None:
+    """Raise CtlError if site.yml has run with inventories of this folder that have different machines."""
+    copies = sorted(cluster.glob("fleetctl.*.conf"))
+    copies = [one for one in copies if (folder / one.stem.removeprefix("fleetctl.")).exists()]
+    tunnels = [set(settings(str(one)).get("FLEETCTL_TUNNEL", "").split(",")) for one in copies]
+    if any(one.isdisjoint(other) for one, other in itertools.combinations(tunnels, 2)):
+        choices = " or ".join(f"--cluster={one}" for one in copies)
+        raise CtlError(f"{folder} has inventories of several clusters: choose one with {choices}")
+
+
 def _read(path: str, inventory: Path) -> Mapping[str, str]:
     hint = f"if you trust it, name it with --cluster or 'export FLEETCTL_CLUSTER={shlex.quote(path)}'"
     if os.stat(path).st_uid != os.getuid():
@@ -82,6 +93,8 @@ def find_settings() -> Mapping[str, str]:
         if len(paths) > 1:
             raise CtlError(f"{folder} has several clusters: choose one with --cluster={' or --cluster='.join(paths)}")
         if paths and os.path.isfile(paths[0]):
+            if not (folder / INVENTORY).exists():
+                _refuse_shared(Path(clusters[0]), folder)
             return _read(paths[0], folder / INVENTORY)
         # site.yml has not run here yet, and a cluster further up is another one
         if paths or os.path.exists(folder / INVENTORY):

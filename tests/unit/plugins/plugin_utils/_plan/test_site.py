@@ -32,6 +32,8 @@ def ended(
     has_settings: bool = True,
     sudo_password: bool = False,
     daily: str = "",
+    here: str = "",
+    files: t.Sequence[str] = (),
 ) -> site.SitePlan:
     """End a run in which each playing host took the steps "due", and reported these differences from UNCHANGED."""
     facts = {"packages": {"etcd-server": "3.4.23-4+b4"}, "sudo_password": sudo_password}
@@ -47,13 +49,14 @@ def ended(
     return site.plan_site(
         hosts["a"],
         cluster,
-        mock.Mock(arguments=arguments.split, exists=lambda _path: has_settings, list_names=lambda _folder: []),
+        mock.Mock(arguments=arguments.split, exists=lambda _path: has_settings, list_names=lambda _folder: files),
         outlines=dict.fromkeys(playing, dataclasses.asdict(outline)),
         taken=[dataclasses.asdict(step) for step in taken],
         left_out=left_out,
         warnings=[],
         inventories=["my hosts.yml"],
         gathered=dict.fromkeys(playing, registered),
+        here=here,
     )
 
 
@@ -163,3 +166,11 @@ def test_what_needs_attention():
         "a single etcd member fails",
     ):
         assert part in text
+
+
+def test_the_hint_names_the_cluster_where_flotilla_would_go_to_another_one(monkeypatch):
+    assert ended(here="/srv").summary[-2].endswith(": flotilla up")
+    shared = ended(here="/srv", files=["fleetctl.my hosts.yml.conf", "fleetctl.test.yml.conf"]).summary[-2]
+    assert "export FLEETCTL_CLUSTER='/srv/.pki/flotilla/fleetctl.my hosts.yml.conf';" in shared
+    monkeypatch.setenv("FLEETCTL_CLUSTER", "test")
+    assert "export FLEETCTL_CLUSTER=/srv/.pki/flotilla/fleetctl.conf;" in ended(here="/srv").summary[-2]
