@@ -13,9 +13,10 @@ from support.wait import wait
 from test_commit_logs import Database
 from test_earlier_clones import staged  # noqa: F401 (a fixture)
 
-from flotilla.fleetd.protection import operations
+from flotilla.fleetd.protection import operations, rewinds
 from flotilla.messages.data_calls import ArchiveLogs, FindLogWindows, SpoolLog
 from flotilla.messages.log_archive import ArchiveReport, LogPiece
+from flotilla.messages.protection import BackupList
 from flotilla.messages.recovery_windows import RecoveryWindow
 from flotilla.messages.times import time_text
 from flotilla.messages.volume_calls import SurveyWindows, WindowReport
@@ -213,6 +214,19 @@ def test_lost_data_do_not_get_the_commits_that_a_restore_has_undone(database, sh
     said = shop.ok("restore", "--dry-run")
     assert f"its log until {time_text(begun + later)}" in said if later else "its log until" not in said
     wait("the end of that log", 100, lambda: database.oldest >= begun, pause=5)
+
+
+def test_lost_data_do_not_get_the_commits_that_the_standby_copy_has_undone(database, shop, uploads):
+    database.deploy("standby: 1h" + BACKUP)
+    shop.cluster.backups[:] = [backup := replace(await_backups(shop, 1), id="old")]
+    database.spool = 0
+    database.window = replace(database.window, first=int(backup.time), last=int(backup.time) + 200)
+    shop.ok("restore", "--yes", "--from=standby")
+    for names in shop.cluster.volumes.values():
+        names -= {"shop_data"}
+    wait("the loss", SECONDS, lambda: "is gone" in shop.ok("volume", "ls", "--format=json"), pause=1)
+    records = shop.cluster.run(shop.cluster.api.volumes.read_records())
+    assert 0 < rewinds.choose_time(records, "shop", BackupList((backup,))) < database.window.last
 
 
 def test_an_older_second_and_lost_data_come_from_a_backup_and_its_log(database, shop, uploads, staged):  # noqa: F811

@@ -367,6 +367,14 @@ class Trial:
 
 
 @dataclass(frozen=True)
+class Rewind:
+    """A restore of a volume: when it took effect, and the volume's ``Protection.rewound`` from then on, or 0."""
+
+    time: float
+    to: float = 0.0
+
+
+@dataclass(frozen=True)
 class Protection:
     """What the cluster knows of the copies of an application's data. It lasts as long as the volumes do.
 
@@ -382,6 +390,7 @@ class Protection:
     :ivar target: the address of the repository that its release names; "" for none
     :ivar unreadable: why ``repository`` could not be read for the last backup
     :ivar rewound: by the ids of the volumes that have gone back before the end of the newest backup's log, that time
+    :ivar rewinds: by the ids of volumes, their restores since the newest backup
     :ivar tried: the digest of the target and the dumps that the last backup has had
     :ivar windows: the times that its logs give, by the ids of their machines, and as BACKUP at the target
     :ivar log: the number of the one that its databases now write for the target; 0 if they write none
@@ -403,6 +412,7 @@ class Protection:
     target: str = ""
     unreadable: str = ""
     rewound: Mapping[str, float] = field(default_factory=dict)
+    rewinds: Mapping[str, tuple[Rewind, ...]] = field(default_factory=dict)
     tried: str = ""
     windows: Mapping[str, tuple[RecoveryWindow, ...]] = field(default_factory=dict)
     log: int = 0

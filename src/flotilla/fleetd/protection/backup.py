@@ -321,7 +321,7 @@ async def make_backup(run: Run) -> None:
     def note(record: Protection) -> Protection:
         """A record that still had the log from before would bring about another backup."""
         record = replace(record, backup=backup, repository=address, warning=warning, log=log or record.log)
-        return replace(record, ended=ended, rewound={}, tried=tried)
+        return replace(record, ended=ended, rewound={}, rewinds={}, tried=tried)
 
     await run.change(note)
     names = ", ".join(sorted({one.name for one in backup.volumes}))

@@ -46,7 +46,7 @@ from ..leader.conflicts import judge_operation
 from ..leader.records import ClusterRecords
 from ..releases.secrets import SecretStore
 from ..releases.store import ReleaseStore
-from . import clusters, points_in_time, restore_plan, returning_secrets
+from . import clusters, points_in_time, restore_plan, returning_secrets, rewinds
 from .changed_secrets import judge_secrets
 from .restore_plan import Copy
 from .restored_databases import find_passwords, list_saved_passwords
@@ -189,7 +189,7 @@ class Requests:
         Who replaces sound ones wants an earlier state.
         """
         name, listing = deployment.name, await self._list(records, deployment, settings, request.machine)
-        until = request.until or restore_plan.choose_time(records, name, listing)
+        until = request.until or rewinds.choose_time(records, name, listing)
         newest = records.get_protection(name).backup
         copy = restore_plan.choose_backup(listing, replace(request, until=until), settings, newest)
         backup = next(one for one in reversed(listing.backups) if one.time == copy.plan.time)

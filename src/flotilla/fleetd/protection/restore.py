@@ -31,9 +31,10 @@ from ..data.users import RefusedError, Users
 from ..data.volume_store import VolumeStore, write_records
 from ..data.work import WorkError, generations, run_together
 from .requests import put_protection
-from .restore_plan import list_commit, note_restore
+from .restore_plan import list_commit
 from .restored_databases import check_versions
 from .returning_secrets import ReturningSecrets
+from .rewinds import note_restore
 from .run import Run, list_ended_copies, list_running
 
 #: Of the exchange, whose answer may only have been lost.
@@ -57,7 +58,7 @@ async def _commit(run: Run, plan: RestorePlan) -> None:
     while run.operation.stage != COMMITTED:
         new, gone, copies = list_commit(run.records, plan)
         committed = replace(run.record, operation=replace(run.operation, stage=COMMITTED))
-        record = put_protection(leader.keys, note_restore(committed, plan, time.time()))
+        record = put_protection(leader.keys, note_restore(run.records, committed, plan, time.time()))
         await leader.await_write(write_records(run.worker.etcd, run.records, new, gone, run.guards, copies, [record]))
 
 

@@ -18,7 +18,6 @@ from ...messages.protection import (
     Backup,
     BackupList,
     OperationRequest,
-    Protection,
     RestoredVolume,
     RestorePlan,
     SavedVolume,
@@ -92,30 +91,6 @@ def choose_backup(listing: BackupList, request: OperationRequest, settings: str,
         advice = f"to take that, give --time={format_iso_time(last.time)}"
         plan = replace(plan, lines=(f"Another cluster, with {last.host}, has a newer backup: {advice}.",))
     return Copy(plan, [(one.name, one) for one in backup.volumes], listing.local_to, backup.migrations)
-
-
-def choose_time(records: ClusterRecords, application: str, listing: BackupList) -> float:
-    """Return the time to which lost volumes have gone back since the newest backup; 0 if they have not."""
-    record = records.get_protection(application)
-    backups = [backup for backup in listing.backups if backup.is_own is not False]
-    if not (record.backup and backups and backups[-1].time == record.backup.time):
-        return 0
-    lost = (one for one in records.volumes.values() if is_lost(one, records) and record.backup.has(one))
-    times = [record.rewound.get(one.id, 0) for one in lost]
-    return max(*times, backups[0].time) if times and all(times) else 0
-
-
-def note_restore(record: Protection, plan: RestorePlan, now: float) -> Protection:
-    """Return an application's record once a restore has taken effect. A standby copy continues the data it is of."""
-    record = replace(record, passwords={**record.passwords, **plan.passwords})
-    if plan.origin == STANDBY:
-        return record
-    ids = {one.volume.id for one in plan.volumes} - {""}
-    rewound = {key: time for key, time in record.rewound.items() if key not in ids}
-    # the newest backup, or its log, has what the restore has undone
-    if plan.origin in (BACKUP, LOG) and (last := record.backup) and (plan.time < last.time or last.log):
-        rewound |= dict.fromkeys(ids, plan.until or plan.time)
-    return replace(record, rewound=rewound, restored=now if plan.origin == BACKUP else record.restored)
 
 
 def find_standby(records: ClusterRecords, application: str, machine: str = "") -> StoredSnapshot | None:

@@ -1,0 +1,3 @@
+---
+bugfixes:
+  - restore - what a restore from the standby copy or from a kept copy has undone no longer comes back if the data are lost before the next backup.
