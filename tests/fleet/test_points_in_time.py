@@ -12,10 +12,11 @@ from release_cluster import SECONDS
 from support.wait import wait
 from test_commit_logs import Database
 from test_earlier_clones import staged  # noqa: F401 (a fixture)
+from test_verifications import STAGING, answers, await_unasked, let_settle  # noqa: F401 (a fixture)
 
 from flotilla.fleetd.protection import operations, rewinds
 from flotilla.messages.data_calls import ArchiveLogs, FindLogWindows, SpoolLog
-from flotilla.messages.log_archive import ArchiveReport, LogPiece
+from flotilla.messages.log_archive import WITHOUT_LOG, ArchiveReport, LogPiece
 from flotilla.messages.protection import BackupList
 from flotilla.messages.recovery_windows import RecoveryWindow
 from flotilla.messages.times import time_text
@@ -248,3 +249,33 @@ def test_an_older_second_and_lost_data_come_from_a_backup_and_its_log(database, 
     assert [(plan.origin, plan.time, plan.log, plan.until) for _letter, plan in staged if plan.origin == "backup"] == [
         ("backup", 1000.5, 7, 2000)
     ] * 2
+
+
+@pytest.fixture
+def logged(database, shop, uploads, answers):  # noqa: F811
+    """The newest backup, whose log at the target goes on and has 200 seconds."""
+    database.deploy(BACKUP)
+    shop.cluster.backups[:] = [backup := replace(await_backups(shop, 1), id="old")]
+    database.window = replace(database.window, first=int(backup.time), last=int(backup.time) + 200)
+    wait("its window", SECONDS, lambda: read_windows(shop, "shop_data"), pause=1)
+    return backup
+
+
+def test_a_verification_starts_the_backup_with_its_log(database, shop, logged, staged):  # noqa: F811
+    shop.ok("verify")
+    assert [(plan.log, plan.until) for _letter, plan in staged] == [(logged.log, database.window.last)]
+    shop.cluster.failures = {(letter, FindLogWindows.name, False): "no key found" for letter in "abc"}
+    assert "cannot be read: " in shop.refused("verify")
+    shop.cluster.failures.clear()
+    database.window = replace(database.window, last=2999)
+    assert "has a gap after 1970-01-01 00:49:59" in " ".join(shop.refused("verify").split())
+
+
+@pytest.mark.usefixtures("logged")
+def test_a_log_that_fails_twice_fails_an_unasked_verification(shop, monkeypatch):
+    monkeypatch.setattr("flotilla.fleetd.leader.verifications.DAY", 30)
+    shop.cluster.failures = dict.fromkeys(STAGING, f"the log of shop_data is damaged: {WITHOUT_LOG}")
+    let_settle(shop, monkeypatch)
+    first = await_unasked(shop)
+    assert ("is damaged" in first.error, first.verdict) == (True, None)
+    assert await_unasked(shop, after=first.begun).verdict.has_failed

@@ -15,6 +15,8 @@ from .recovery_windows import RecoveryWindow
 SUFFIX = "~log"
 #: Seconds after which a log that has got nothing is sent to say so.
 IDLE_SECONDS = 600
+#: Ends a machine's error for a log that it cannot add to a backup which it has fetched.
+WITHOUT_LOG = "give another time, or take the backup alone with --from backup"
 
 
 @dataclass(frozen=True)

@@ -28,6 +28,7 @@ from ..messages.errors import CtlError
 from ..messages.log_archive import (
     IDLE_SECONDS,
     SUFFIX,
+    WITHOUT_LOG,
     ArchiveReport,
     Extent,
     LogPiece,
@@ -204,5 +205,4 @@ def roll_forward(repository: Repository, plan: RestorePlan, folders: Mapping[str
         for volume in sorted(own[count].extents.keys() & folders.keys()):
             _fetch(logs, own[: count + 1], volume, folders[volume], plan.until)
     except (CtlError, FileNotFoundError) as error:
-        hint = "give another time, or take the backup alone with --from backup"
-        raise CtlError(f"cannot read {plan.title} ({error}): {hint}") from None
+        raise CtlError(f"cannot read {plan.title} ({error}): {WITHOUT_LOG}") from None

@@ -18,11 +18,13 @@ from collections.abc import Awaitable, Collection, Iterator
 from dataclasses import replace
 from typing import TypeVar
 
-from ...messages.data_calls import FindOlderFiles, HashSnapshot, MeasureMemory
+from ...messages.data_calls import FindLogWindows, FindOlderFiles, HashSnapshot, ListBackups, MeasureMemory
 from ...messages.errors import VersionError
+from ...messages.log_archive import IDLE_SECONDS, WITHOUT_LOG
 from ...messages.protection import ARRIVED_EMPTY, CHECK, Operation, RestorePlan, Trial
 from ...messages.releases import ROLLED_BACK, Application, Clone, ReleaseStatus
 from ...messages.service_names import short_name
+from ...messages.times import time_text
 from ...messages.verdict import Verdict
 from ...messages.volume_calls import RunCommand
 from ...messages.volumes import BACKUP, STANDBY, StoredSnapshot, size_text
@@ -40,12 +42,13 @@ from ..data.standby_checks import Readiness
 from ..data.standby_verdict import judge_placement
 from ..data.users import Users
 from ..data.work import WorkError, read_current, run_together
-from ..leader.verifications import judge_trial
+from ..leader.verifications import find_untried, judge_trial
 from ..releases.admission import Admission
 from ..releases.clones import list_copies, remove_data
 from ..releases.observe import find_exit, observe
 from ..releases.store import ConflictError
 from .backup import check_repository
+from .requests import rank_readers
 from .run import Run
 
 T = TypeVar("T")
@@ -138,6 +141,29 @@ async def _read_repository(run: Run) -> None:
     await run.change(lambda record: replace(record, ended={**record.ended, CHECK: check}))
 
 
+async def _add_log(run: Run, copy: RestorePlan) -> RestorePlan:
+    """Return the newest backup with as much of its log as lost data would get."""
+    record, backup = run.record, run.record.backup
+    if not backup or not (known := [one for one in record.windows.get(BACKUP, ()) if one.archived == backup.log]):
+        return copy
+    reader = rank_readers(run.records, run.name)[0]
+    try:
+        listing = await run.worker.call(reader, ListBackups(copy.settings))
+        windows = await run.worker.call(reader, FindLogWindows(copy.settings))
+    except WorkError as error:
+        raise UntriedError(f"the log at its backup target cannot be read: {error}") from None
+    window = next((windows.get(one.id) for one in listing.backups if one.time == backup.time), None)
+    if (verdict := backup.verdict) and verdict.is_proved and not all(one.last for one in known):
+        reach = window.last if window else verdict.time
+        if reach < time.time() - 3 * IDLE_SECONDS:
+            hint = f"run 'flotilla -p {run.name} backup'"
+            raise UntriedError(f"the log at its backup target has a gap after {time_text(reach)}: {hint}")
+    if window is None:
+        return copy
+    until = int(min([window.last, *record.rewound.values()]))
+    return replace(copy, log=backup.log, until=until) if until >= window.first else copy
+
+
 async def _mark_filled(run: Run, copy: RestorePlan) -> RestorePlan:
     """Return a copy in which the volumes that had files when it was made must have some."""
     data = [volume for volume in Users(run.records).list_data(run.name) if not run.records.is_gone(volume.machine)]
@@ -207,7 +233,10 @@ async def _judge_fetch(run: Run, copy: RestorePlan, status: ReleaseStatus) -> Wo
         return WorkError(f"{status.message}: look at it with 'flotilla up -p NAME --clone {run.name}'")
     if copy.origin == STANDBY or "make room" in status.message:
         return UntriedError(status.message)
-    if not run.operation.unasked_since:  # the repository has just been read
+    # once may be chance, as the pieces of a log are replaced while it is read
+    earlier = find_untried(run.record, BACKUP)
+    has_broken_log = earlier and WITHOUT_LOG in earlier.error and WITHOUT_LOG in status.message
+    if has_broken_log or not run.operation.unasked_since:  # the repository has just been read
         return WorkError(f"{copy.title} cannot be restored: {status.message}")
     if run.operation.unasked_since == run.operation.begun:
         await _read_repository(run)
@@ -283,7 +312,7 @@ async def _try_copy(run: Run, admission: Admission, copy: RestorePlan) -> None:
         await _read_standby(run)
     elif not run.operation.unasked_since:  # else the clone reads the newest backup, and the monthly check the others
         await _read_repository(run)
-    await _start_clone(run, admission, copy)
+    await _start_clone(run, admission, await _add_log(run, copy) if copy.origin == BACKUP else copy)
     await _run_checks(run, copy)
 
 
