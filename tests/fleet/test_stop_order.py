@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from fakes import FakeSystemd
 from shop import Shop
+from support.wait import wait
 
 APART = f"""
 name: shop
@@ -42,4 +43,42 @@ def test_dependants_stop_first_and_start_last(
 
     monkeypatch.setattr(FakeSystemd, call, delay_first)
     shop.ok(command)
+    assert done == order
+
+
+TOGETHER = """
+name: shop
+services:
+  db: {image: db, volumes: ["data:/data"]}
+  worker: {image: worker, depends_on: [db], volumes: ["data:/data:ro"], restart: "%s"}
+volumes:
+  data:
+x-flotilla:
+  db: {standby: 1m}
+"""
+
+
+@pytest.mark.parametrize(
+    ("restart", "fails_over", "order"),
+    [("no", False, [DB, WORKER]), ("on-failure:3", True, [DB, WORKER]), ("always", True, [WORKER, DB])],
+)
+def test_a_service_with_limited_runs_follows_its_database_to_another_machine(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch, restart: str, fails_over: bool, order: list[str]
+) -> None:
+    (shop.folder / "compose.yaml").write_text(TOGETHER % restart)
+    shop.cluster.volumes["a"].add("shop_data")
+    shop.ok("up")
+    done, start = [], FakeSystemd.start
+
+    async def delay_database(systemd: FakeSystemd, name: str) -> Any:
+        await asyncio.sleep(3 if name == DB else 0)
+        done.append(name)
+        return await start(systemd, name)
+
+    monkeypatch.setattr(FakeSystemd, "start", delay_database)
+    if fails_over:
+        shop.cluster.run(shop.cluster.machines[0].die())
+    else:
+        shop.ok("volume", "move", "shop_data", "core-b")
+    wait("both starts", 120, lambda: len(done) >= 2, pause=1)
     assert done == order

@@ -21,7 +21,7 @@ from ...store.model import INACTIVE, Assignment, Target, Unit
 from .exits import End, find_end, is_replica, read_end_on, record_end, record_ends_on
 from .host import group_of, images_of
 from .placement import Placement
-from .readiness import coming_up, is_up
+from .readiness import coming_up, find_awaited_service, is_up
 from .scheduler_input import Change, SchedulerInput
 from .volumes import record_changes
 
@@ -121,6 +121,9 @@ class Planner(Placement):
                 continue
             no_image = host.no_image(unit.needs) if (host := self.hosts.get(machine_id)) else images_of(unit.needs)
             if old is None and (no_image or self._is_incomplete(unit) or self._is_in_the_way(unit, machine_id)):
+                continue
+            if old is None and host and not copy.done and (service := find_awaited_service(self.given, unit)):
+                self.reasons[unit.name] = f"waits until {service} is up"
                 continue
             if old is not None and old.options != copy.options and (no_image or not self._may_change(unit)):
                 if old.desired != unit.desired:

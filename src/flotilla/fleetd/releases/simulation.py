@@ -49,7 +49,8 @@ class RecordsCopy(ClusterRecords):
     def to_scheduler_input(
         self, waiting: Mapping[str, str] | None = None, takeover_limit: int = 0, frozen: Iterable[str] = ()
     ) -> SchedulerInput:
-        return replace(super().to_scheduler_input(waiting, takeover_limit, frozen), bystanders=self.bystanders)
+        given = super().to_scheduler_input(waiting, takeover_limit, frozen)
+        return replace(given, bystanders=self.bystanders, orders_starts=False)
 
     def set_bystanders_aside(self) -> None:
         """Keep only the place of each unit that the death of another machine cannot move. Most units are such."""
