@@ -3,6 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Plans in which an entry or a port leads around a guard."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -121,6 +122,20 @@ def test_a_guard_on_some_machines_does_not_hold_on_others() -> None:
 def test_another_application_opens_no_guarded_service() -> None:
     other = [{"name": "side", "listen": [{"service": "web", "port": 81}]}]
     (error,) = service_plan([], name="blog", proxies=other, **after(plan(ADMIN))).errors
+    assert "proxy side leaves it open" in error
+
+
+@pytest.mark.parametrize("entry", [{"port": 81}, {"host": "www.shop.example"}], ids=str)
+def test_no_guard_is_passed_while_a_release_of_either_side_is_under_way(entry: Entry) -> None:
+    side = [{"name": "side", "listen": [{"service": "web", **entry}]}]
+    before, guarded = service_plan([WEB]), plan(ADMIN)
+    blog = service_plan([], name="blog", proxies=side, **after(before))
+    assert blog.errors == []
+    unguarding = replace(before.plan.release, undo=before.plan.release.units, undo_network=guarded.network)
+    for release in (guarded.plan.release, unguarding):
+        (error,) = service_plan([], name="blog", proxies=side, pending={"shop": [release]}, **after(before)).errors
+        assert ("proxy side leaves it open" in error, "shop has a release under way" in error) == (True, True)
+    (error,) = plan(ADMIN, pending={"blog": [blog.plan.release]}, **after(before)).errors
     assert "proxy side leaves it open" in error
 
 

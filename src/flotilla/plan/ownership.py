@@ -67,6 +67,15 @@ def reserve_networks(state: ClusterState, pending: Pending) -> ClusterState:
     return replace(state, networks=networks)
 
 
+def list_coming_states(state: ClusterState, pending: Pending) -> Iterator[tuple[str, ClusterState]]:
+    """Yield each state with other routes that a pending release or its rollback may bring, after its application."""
+    for name, releases in pending.items():
+        stored = state.networks.get(name, NO_NETWORK)
+        networks = [one.network for one in releases] + [one.undo_network for one in releases if one.can_be_undone]
+        for routes in (network.routes for network in networks if network.routes != stored.routes):
+            yield name, replace(state, networks={**state.networks, name: replace(stored, routes=routes)})
+
+
 def _find_name_conflicts(release: Release, other: _Owned) -> Iterator[Conflict]:
     names, services = {unit.name for unit in other.units}, {unit.service for unit in other.units}
     owner = f"the application {other.application}" if other.application else "nobody"

@@ -25,7 +25,7 @@ from ..spec.deployment import Deployment
 from ..spec.proxy import Proxy
 from ..spec.request import Deploy, Policy, ReleaseRequest, RollBack
 from ..spec.service import Service
-from . import clones, losses, network, openings, ownership, preflight, rollback, takeover, unchanged
+from . import clones, guards, losses, network, openings, ownership, preflight, rollback, takeover, unchanged
 from .errors import PlanError
 from .release import Known, ReleasePlan, differs, plan_release, plan_removal, plan_rollback, plan_scale, plan_secrets
 from .validation import IMAGE, MOST_REPLICAS, find_total_errors, validate
@@ -185,6 +185,21 @@ def _find_unit_errors(release: Release) -> Iterator[str]:
             yield f"service {unit.service}: {error}"
 
 
+def _find_coming_bypasses(request: ReleaseRequest, plan: ReleasePlan, known: Known) -> Iterator[str]:
+    """Yield the further ways around a guard that a release opens together with the pending one of another application.
+
+    Each set of routes is judged by itself: a guard that is only about to come closes nothing.
+    """
+    coming = list(ownership.list_coming_states(known.state, known.pending))
+    if not (coming and (deployment := Deployment.from_json(plan.release.description))):
+        return
+    for name, state in coming:
+        errors = guards.bypass_errors(deployment, state) if request.deploy or request.roll_back else []
+        errors += openings.judge_routes(plan.release.network.routes, state).errors if request.deploy else []
+        why = f"{name} has a release under way, which 'flotilla ls' shows"
+        yield from (f"{error} ({why})" for error in errors if error not in plan.errors)
+
+
 def _spare_units(release: Release, request: ReleaseRequest, known: Known) -> Release:
     stored = {unit.name: unit for unit in known.state.own_units}
     touched = {unit.name for unit in release.units if differs(unit, stored.get(unit.name))}
@@ -215,7 +230,8 @@ def plan_request(request: ReleaseRequest, known: Known) -> ReleasePlan:
     plan = replace(plan, release=_spare_units(plan.release, request, known))
     plan = replace(plan, losses=losses.list_losses(request, known, plan))
     conflicts = ownership.find_conflicts(plan.release, known.state, known.pending)
-    return replace(plan, conflicts=conflicts, errors=(*plan.errors, *_find_unit_errors(plan.release)))
+    errors = (*plan.errors, *_find_coming_bypasses(request, plan, known), *_find_unit_errors(plan.release))
+    return replace(plan, conflicts=conflicts, errors=errors)
 
 
 def choose_preflight(request: ReleaseRequest, plan: ReleasePlan, state: ClusterState) -> MachineRequest | None:
