@@ -14,9 +14,13 @@ from support.planning import Planned, StillCluster, list_rollback_losses, plan_s
 from flotilla.deploy.sources import Sources
 from flotilla.messages.machine_calls import ListResources, StopContainers
 from flotilla.messages.machine_requests import ForeignContainer, Listener
+from flotilla.messages.releases import Release
 from flotilla.messages.volumes import Volume
 from flotilla.plan.release import plan_rollback
+from flotilla.plan.takeover import keep_hostnames
+from flotilla.spec.deployment import Deployment
 from flotilla.spec.request import Policy
+from flotilla.spec.service import Service
 
 NOTES: dict[str, Any] = {"name": "notes", "image": "x", "volumes": ["notes:/data"]}
 SILENT = report("silent", unreachable="no answer")
@@ -216,6 +220,14 @@ def test_a_takeover_stops_and_only_then_copies() -> None:
     stop, copy = first.calls
     assert stop == StopContainers(("shop-db-1",))
     assert copy.sources == {"shop_rows": "/opt/rows"}
+
+
+def test_an_adopted_replica_has_its_host_name_again_after_down() -> None:
+    queue = Service(name="shop-queue", image="x")
+    adopted = Deployment("shop", services=[replace(queue, adopted_hostnames={"1": "3f665c46"})])
+    down = replace(StillCluster().state("shop"), last_release=Release(description=adopted.to_json()))
+    (again,) = keep_hostnames(Deployment("shop", services=[queue]), down).services
+    assert again.adopted_hostnames == {"1": "3f665c46"}
 
 
 def test_a_takeover_uses_no_copy_of_an_earlier_try_and_is_not_skipped_in_silence() -> None:

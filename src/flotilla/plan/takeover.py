@@ -53,9 +53,9 @@ def _copies(deployment: Deployment, report: MachineReport) -> Iterator[tuple[str
 def keep_hostnames(deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport] = ()) -> Deployment:
     """Return the deployment with the host names of the containers that it takes over now, or has taken over.
 
-    Programs such as RabbitMQ find their data by it.
+    Programs such as RabbitMQ find their data by it, also after a ``down``.
     """
-    before = Deployment.from_json(state.release.description) or Deployment("")
+    before = Deployment.from_json(state.earlier.description) or Deployment("")
     names = {one.name: dict(one.adopted_hostnames) for one in before.services}
     for one in (container for report in reports for container in report.get(ListResources).containers):
         if one.project == deployment.name and one.service and one.hostname:
