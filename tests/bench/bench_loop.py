@@ -37,6 +37,7 @@ from meter import (
 # isort: split
 from support import docker_compose
 from support.http_client import Client
+from support.signed_commits import SIGNERS, sign_commits
 
 PORT, THEIR_PORT = 8070, 8071
 SECONDS = 900.0
@@ -144,6 +145,7 @@ class Loop:
         self.commit("pushed")
         self.lab.on(self.lab.hosts[0], f"flotilla access grant shop port={PORT}")
         given = {"repository": f"git://{self.lab.gateway}/clone", "compose": "compose.yaml", "git_interval": 0.2}
+        given["git_signers"] = str(self.file.parent / SIGNERS)
         self.lab.play("from_git.yml", service_application="shop", git_variables={"service_monitor": 0}, **given)
         for number in range(tries):
             self.settle()
@@ -160,6 +162,7 @@ def served(loop: Loop) -> Iterator[None]:
     folder: Path = loop.file.parent
     folder.mkdir()
     loop.git("init", "--initial-branch=main")
+    sign_commits(folder)
     options = ["--export-all", "--reuseaddr", f"--listen={loop.lab.gateway}", f"--base-path={folder.parent}"]
     with subprocess.Popen(["git", "daemon", *options], stderr=subprocess.DEVNULL) as server:
         try:

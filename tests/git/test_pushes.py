@@ -15,6 +15,7 @@ from support import docker_compose
 from support.lab import MONITOR, Lab, unchanged, words
 from support.restored import restore
 from support.shared import shared
+from support.signed_commits import SIGNERS, sign_commits
 from support.wait import wait
 
 HERE = Path(__file__).resolve().parent
@@ -59,6 +60,7 @@ def set_up(lab: Lab, **variables: object) -> str:
     given = {"service_compose_variables": {"WORD": "s3cret"}, "service_monitor": MONITOR}
     # Commits remove notes, and leave its data. One adds a service with the same image, which counts as a rename.
     given["service_accept_losses"] = ["service:notes", "data:shop_notes"]
+    variables["git_signers"] = str(lab.folder / "clone" / SIGNERS)
     return lab.play(
         "from_git.yml", repository=url, compose="compose.yaml", git_interval=2, git_variables=given, **variables
     )
@@ -80,6 +82,7 @@ def lab(folder: Path) -> Iterator[Lab]:
     served = folder / "served/shop.git"
     subprocess.run(["git", "init", "--quiet", "--bare", "--initial-branch=main", served], check=True)
     subprocess.run(["git", "clone", "--quiet", served, folder / "clone"], check=True)
+    sign_commits(folder / "clone")
     with restore(folder) as made:
         options = ["--export-all", "--reuseaddr", f"--listen={made.gateway}", f"--base-path={served.parent}"]
         with subprocess.Popen(["git", "daemon", *options], stderr=subprocess.DEVNULL) as server:

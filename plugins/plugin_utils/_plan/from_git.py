@@ -94,7 +94,6 @@ class FromGitPlan:
     ansible: str = ""
     settings: dict[str, t.Any] = dataclasses.field(default_factory=dict)
     unit: str = ""
-    warnings: list[str] = dataclasses.field(default_factory=list)
 
 
 def name_of(repository: str) -> str:
@@ -143,8 +142,8 @@ def _commit_problems(branch: str, signed: bool, signers: str, rollback: str) -> 
         yield f"git_rollback is {rollback!r}: give the commit that runs and the one to deploy, as in 3f665c46..8d5c7e3d"
 
 
-def _transport_warnings(repository: str, secrets: t.Mapping[str, str]) -> t.Iterator[str]:
-    """Yield the risks of a transport that neither authenticates the server nor encrypts."""
+def _transport_problems(repository: str, secrets: t.Mapping[str, str]) -> t.Iterator[str]:
+    """Yield what is unsafe with a transport that neither authenticates the server nor encrypts."""
     plain = re.match(r"(?i)(?:git|http|ftp)://", repository)
     if plain and not secrets["signers"]:
         yield (
@@ -209,7 +208,8 @@ def plan_from_git(
     problems = list(_problems(repository, name, wanted, secrets, host_keys))
     problems += _commit_problems(branch, signed, secrets["signers"], rollback)
     package = _compose_package(host, docker_compose) if wanted == ["compose"] else []
-    problems += _job_problems(host, wanted, variables) if state == "present" else []
+    if state == "present":
+        problems += [*_transport_problems(repository, secrets), *_job_problems(host, wanted, variables)]
     if state not in ("present", "absent"):
         problems.append(f"git_state is '{state}': give present or absent")
     if role not in ("", "admin", *["deploy"] * (wanted == ["compose"])):
@@ -266,5 +266,4 @@ def plan_from_git(
             command=f"{command} SETTINGS {FILES}/{job}-state/",
             job=job,
         ),
-        list(_transport_warnings(repository, secrets)) if state == "present" else [],
     )

@@ -98,10 +98,11 @@ def test_what_cannot_work_is_refused(given, problem):
         ("http", {"token": "t", "signers": "s"}, ["can read git_token"]),
     ],
 )
-def test_a_transport_without_authentication_raises_a_warning(scheme, secrets, risks):
-    warnings = planned(f"{scheme}://git.example/shop.git", secrets=secrets).warnings
-    assert len(warnings) == len(risks)
-    assert all(risk in warning for risk, warning in zip(risks, warnings, strict=True))
+def test_a_transport_without_authentication_is_refused(scheme, secrets, risks):
+    problems = planned(url := f"{scheme}://git.example/shop.git", secrets=secrets).problems
+    assert len(problems) == len(risks)
+    assert all(risk in problem for risk, problem in zip(risks, problems, strict=True))
+    assert planned(url, secrets=secrets, state="absent").problems == []
 
 
 def test_a_rollback_changes_the_settings_so_that_the_refused_commit_is_tried_again():
