@@ -20,6 +20,7 @@ from ..messages.volumes import covers
 from ..plan.data import word_of
 from ..spec.container import Mount
 from ..spec.project_files import FILE, MODE_BITS, Entry, ProjectFiles, encode_content
+from .cluster_keys import is_held_back
 from .report import Model, Project, Report
 from .trees import NEW_FOLDER, Tree, read_tree
 
@@ -67,6 +68,11 @@ def _list_binds(project: Project) -> Iterator[_Bind]:
                 yield _Bind(name, source, os.path.realpath(project.path(source)), bool(one.get("read_only")))
 
 
+def _brings(outer: str, path: str) -> bool:
+    """Return whether the copy of a path has another path in it, or is that."""
+    return covers(outer, path) and (outer == path or (not is_held_back(path) and _brings(outer, os.path.dirname(path))))
+
+
 class ProjectPaths:
     """Collects in ``brought`` what the service of this name gets."""
 
@@ -91,7 +97,7 @@ class ProjectPaths:
 
     def _list_writable_above(self, path: str) -> list[_Bind]:
         """Return the writable mounts of a path and of the folders around it, the outermost first."""
-        return [one for one in self._binds if not one.read_only and covers(one.path, path)]
+        return [one for one in self._binds if not one.read_only and _brings(one.path, path)]
 
     def _find_holder(self, path: str) -> _Bind | None:
         """Return the mount whose volume holds a path, if any.
@@ -114,7 +120,7 @@ class ProjectPaths:
             return
         # who reads a folder sees what others write to a part of it
         inner = [
-            one for one in self._binds if covers(path, one.path) and self._list_writable_above(one.path)[:1] == [one]
+            one for one in self._binds if _brings(path, one.path) and self._list_writable_above(one.path)[:1] == [one]
         ]
         tree = self._read(source, self._place, [one.path for one in inner])
         if tree.error:
@@ -137,7 +143,7 @@ class ProjectPaths:
         self.brought.origins.append((volume, holder.path))
         # what is empty is there to be written to
         is_empty = not any(one.content for one in tree.entries)
-        users = {one.service for one in self._binds if covers(one.path, holder.path) or covers(holder.path, one.path)}
+        users = {one.service for one in self._binds if _brings(one.path, holder.path) or _brings(holder.path, one.path)}
         users.add(self._service)
         if len(users) > 1 and not is_empty:
             sentence = f"{', '.join(sorted(users))} share {holder.source}, so they stay on one machine"

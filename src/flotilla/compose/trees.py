@@ -11,7 +11,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 
 from ..spec.project_files import BYTES_MAX, DEPTH_MAX, ENTRIES_MAX, FILE, FOLDER, LINK, MODE_BITS, Entry, encode_content
-from .cluster_keys import list_clusters
+from .cluster_keys import is_held_back
 
 #: What docker makes for a path that is missing.
 NEW_FOLDER = Entry("", FOLDER, 0o755)
@@ -61,7 +61,7 @@ def describe_folder(path: str) -> Entry:
 
 
 def _add(tree: Tree, path: str, name: str, hidden: Collection[str], checkouts: Checkouts) -> None:
-    """Add what is at a path under this name, with all below it but a cluster's keys.
+    """Add what is at a path under this name, with all below it but a cluster's keys and inventory.
 
     Raises OSError, and ValueError beyond the limits.
     """
@@ -88,7 +88,7 @@ def _add(tree: Tree, path: str, name: str, hidden: Collection[str], checkouts: C
     entry = Entry(name, kind, found.st_mode & MODE_BITS, found.st_uid, found.st_gid, text)
     tree.entries.append(checkouts.translate(entry))
     for inner in sorted(os.listdir(path)) if kind == FOLDER and path not in hidden else ():
-        if not list_clusters(os.path.join(path, inner)):
+        if not is_held_back(os.path.join(path, inner)):
             _add(tree, os.path.join(path, inner), os.path.join(name, inner), hidden, checkouts)
 
 

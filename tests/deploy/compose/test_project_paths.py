@@ -109,6 +109,20 @@ def test_what_a_copy_lacks_is_told(files: Files) -> None:
     assert ("pipes" in pipes, "setuid" in bits) == (True, True)
 
 
+@pytest.mark.parametrize("place", ["", "ops/"])
+def test_a_mounted_project_has_no_inventory_and_no_repository_with_a_clusters_keys(files: Files, place: str) -> None:
+    for name in (".git/HEAD", "lib/.git/HEAD", "lib/inventory.yml", f"{place}inventory.yml", f"{place}group_vars/all"):
+        (files.folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (files.folder / name).write_text("a")
+    whole = plan(files, web := {"web": [".:/app:ro"]}).read_project_files("shop-web").keys()
+    (files.folder / place / ".pki/flotilla").mkdir(parents=True)
+    (files.folder / place / ".pki/flotilla/etcd-client-ca.crt").touch()
+    secret = (".git", ".git/HEAD", *(place + name for name in ("inventory.yml", "group_vars", "group_vars/all")))
+    assert plan(files, web).read_project_files("shop-web").keys() ^ whole == {f"/app/{name}" for name in secret}
+    named = plan(files, {"web": [".:/app", "./.git:/repository:ro"]}).read_project_files("shop-web")
+    assert {name for name in named if name.endswith("HEAD") and "/lib/" not in name} == {"/repository/HEAD"}
+
+
 def test_an_edit_of_a_large_folder_changes_few_pieces() -> None:
     entries = [Entry(f"{number}.jpg", content=encode_content(b"%05d" % number * 10_000)) for number in range(200)]
     before = {*pack([TOP, *entries])}

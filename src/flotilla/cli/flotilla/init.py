@@ -32,8 +32,6 @@ from .context import Context
 from .init_inventory import Login, count_hosts, count_members, list_missing, parse_logins, render_inventory
 from .init_proposal import Proposal
 
-#: What is beside an inventory and may hold keys. Plays keep the plain ones from git themselves.
-_OF_CLUSTER = (cluster_keys.FOLDER, INVENTORY, "group_vars", "host_vars")
 #: The variables that name a cluster.
 _WAYS = ("FLEETCTL_CLUSTER", "FLEETCTL_TUNNEL", "FLEETCTL_ENDPOINT", "FLEETCTL_ACCESS_KEY")
 _IGNORE_TITLE = "# flotilla init: keys and secrets"
@@ -219,7 +217,7 @@ def _initialize(sources: Sources, logins: Sequence[Login]) -> None:
         secrets = list(_list_secret_files(config, sources.env_files))
         _ignore(folder / ".gitignore", _list_rules(folder, secrets))
         secrets.append(inventory.with_name(".git"))  # it has the inventory and the encrypted keys too
-        _ignore_in_builds(deployment, secrets, [inventory.with_name(name) for name in _OF_CLUSTER])
+        _ignore_in_builds(deployment, secrets, [inventory.with_name(name) for name in cluster_keys.OF_CLUSTER])
     else:
         notes.append("There is no compose file here: run the same command in each application's folder below this one.")
     out("\n".join(["", *notes, "", "Log in to each machine once by ssh, to accept its host key. Then:"]))
