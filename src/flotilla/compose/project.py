@@ -83,6 +83,7 @@ class ComposeProject:
                 for service in sorted(others, key=lambda one: one.socket_unit)
                 for name in service.networks
             },
+            running=Deployment.from_json(state.release.description),
         )
         checkouts = Checkouts(describe_folder(self.config.folder), self.find_first_checkout(state))
         return services.read(replace(self._project, checkouts=checkouts), self.config.source, known)

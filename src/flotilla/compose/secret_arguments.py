@@ -4,8 +4,9 @@
 
 """Keeps values that come from variables out of releases, because any of them may be a password. Pure.
 
-Each such value moves into the service's ``secret_environment``, as a JSON string. The spec has a placeholder in its
-place, which the supervisor replaces when it creates a container.
+So it does with the words of commands that hold a password. Each such value moves into the service's
+``secret_environment``, as a JSON string. The spec has a placeholder in its place, which the supervisor replaces when it
+creates a container.
 """
 
 from __future__ import annotations
@@ -17,9 +18,15 @@ from dataclasses import replace
 
 from ..spec.container import ContainerConfig
 from ..spec.replica import SECRET_PREFIX
+from ..spec.service import Service
 from .container import Description
-from .report import Project, Report
+from .report import Model, Project, Report
 from .source import Source, inner
+
+#: How the name of an option or a variable ends whose value is a password.
+_OF_PASSWORD = r"(?:pass|passwd|password|pwd|auth|secret|token|key)"
+_ASSIGNED = re.compile(rf"""(?:(?:^|\s)-[\w.-]*{_OF_PASSWORD}\s+(?!-)|{_OF_PASSWORD}=)["']?([^\s"']+)""", re.I)
+_IN_URL = re.compile(r"://[^\s/:@]*:([^\s/]+)@")
 
 
 def _strings(value: t.Any) -> list[str]:
@@ -46,8 +53,26 @@ def _from_variables(project: Project, source: Source, *path: str) -> set[str]:
     }
 
 
-def hide(name: str, draft: Description, project: Project, source: Source) -> None:
-    """Replace, in the description of a service, what variables have filled in and variables of several lines."""
+def _compile_passwords(service: Model) -> re.Pattern[str]:
+    """Return a pattern that finds what a service's variables, options or URLs mark as passwords, also in ``-pWORD``."""
+    commands = (service.get("entrypoint"), service.get("command"), (service.get("healthcheck") or {}).get("test"))
+    variables = service.get("environment") or {}
+    lines = [f"{key}={value}" for key, value in variables.items() if value]
+    lines += [" ".join(_strings(command)) for command in commands]
+    found = {text for line in lines for text in (*_ASSIGNED.findall(line), *_IN_URL.findall(line))}
+    found -= {value for key, value in variables.items() if key.upper().endswith("USER")}  # a name is no secret
+    passwords = "|".join(re.escape(text.replace("%", "%%")) for text in found) or "(?!)"
+    return re.compile(rf"""(?:^|[\s"'=:]|-[ap])(?:{passwords})(?![^\s"'@;])""")
+
+
+def hide(name: str, draft: Description, project: Project, source: Source, running: Service | None) -> None:
+    """Replace, in the description of a service, passwords, what variables have filled in, and those of several lines.
+
+    :param running: the service as it is stored. What that has unencrypted stays so, or its containers would be replaced
+    """
+    passwords = _compile_passwords(project.model["services"][name])
+    stored = running.config if running else ContainerConfig()
+    plain = {*(stored.entrypoint or ()), *(stored.command or ()), *(stored.health_test or ())}
     secrets: dict[str, str] = {}
 
     def changed(key: str) -> set[str]:
@@ -61,6 +86,9 @@ def hide(name: str, draft: Description, project: Project, source: Source) -> Non
     def words(texts: t.Iterable[str], secret: t.Collection[str]) -> list[str]:
         return [placeholder(text) if text in secret else text for text in texts]
 
+    def hide_command(texts: t.Sequence[str], key: str) -> list[str]:
+        return words(texts, changed(key) | {text for text in texts if text not in plain and passwords.search(text)})
+
     def hide_values(values: t.Mapping[str, str], secret: t.Collection[str]) -> dict[str, str]:
         return dict(zip(values, words(values.values(), secret), strict=True))
 
@@ -71,9 +99,9 @@ def hide(name: str, draft: Description, project: Project, source: Source) -> Non
         is_secret = key != "type" and any(value in _from_variables(project, source, *path) for path in paths)
         return f"{key}={placeholder(value)}" if is_secret else text
 
-    draft["command"] = words(draft["command"], changed("command"))
+    draft["command"] = hide_command(draft["command"], "command")
     if check := draft["health"].get("command"):
-        hidden = words(check if isinstance(check, list) else [check], changed("healthcheck.test"))
+        hidden = hide_command(check if isinstance(check, list) else [check], "healthcheck.test")
         draft["health"]["command"] = hidden if isinstance(check, list) else hidden[0]
     # all of a value but its specifiers
     draft["environment"] = {
@@ -83,7 +111,7 @@ def hide(name: str, draft: Description, project: Project, source: Source) -> Non
     config: ContainerConfig = draft["config"]
     draft["config"] = replace(
         config,
-        entrypoint=config.entrypoint and words(config.entrypoint, changed("entrypoint")),
+        entrypoint=config.entrypoint and hide_command(config.entrypoint, "entrypoint"),
         labels=hide_values(config.labels, changed("labels") | changed("deploy.labels")),
         annotations=hide_values(config.annotations, changed("annotations")),
         log_options=hide_values(config.log_options, changed("logging.options")),

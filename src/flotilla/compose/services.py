@@ -14,7 +14,7 @@ import typing as t
 from ..messages.machine_requests import Image
 from ..spec import order as _service_order
 from ..spec.container import ContainerConfig
-from ..spec.deployment import Build
+from ..spec.deployment import Build, Deployment
 from ..spec.project_files import Entry, ProjectFiles
 from ..spec.service import Retries
 from . import builds, container, differences, extension, jobs, keys, mounts, networks, published, secret_arguments
@@ -40,6 +40,7 @@ class Known:
     :ivar mounted: names of volumes that units have already, or that the application has a record of
     :ivar volumes: those that machines have; None unless all of them have said so
     :ivar networks: those of other applications, each with a unit in it that reads the engine's socket, or ""
+    :ivar running: the description of the current release
     """
 
     images: t.Mapping[str, Image] = dataclasses.field(default_factory=dict)
@@ -51,6 +52,7 @@ class Known:
     mounted: t.Collection[str] = ()
     volumes: t.Collection[str] | None = None
     networks: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
+    running: Deployment | None = None
 
 
 @dataclasses.dataclass(frozen=True)
@@ -115,7 +117,8 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     proxies = published.proxies(project, drafts, sites, known.taken, others, report)
     groups = _keep_together(drafts, mounted, known, report)
     for name, draft in drafts.items():
-        secret_arguments.hide(name, draft, project, source)
+        running = known.running.service(draft["name"]) if known.running else None
+        secret_arguments.hide(name, draft, project, source, running)
         if draft["health"] or ({*draft["announce"]} <= {*draft["wait_for_ports"]} and not draft["namespaces"]):
             del draft["wait_for_ports"]  # the default does no harm
     secret_arguments.warn_of_visible_variables(OURS, ours, report)

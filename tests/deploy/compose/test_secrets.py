@@ -4,15 +4,17 @@
 """What variables fill into a compose file is in no unit or spec, and reaches the engine as it is."""
 
 import asyncio
+import re
 from pathlib import Path
 from unittest import mock
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils import _build
 from support.compose_files import Files
-from support.planning import VERSION, Planned
+from support.planning import VERSION, Planned, after
 
 from flotilla.common.unit.records import FILES
+from flotilla.compose import secret_arguments
 from flotilla.spec.container import ContainerConfig, Mount
 from flotilla.spec.replica import ReplicaSpec
 from flotilla.supervisor import host, resolve
@@ -126,3 +128,39 @@ async def test_a_missing_folder_is_made_for_podman_and_a_missing_secret_is_not(
     for mount in (Mount("/run/secret", "/s"), Mount("/a/c", "/b", must_exist=True)):
         with pytest.raises(OSError, match=f"this machine has no {mount.source}, "):
             await provide(mount)
+
+
+WRITTEN_OUT = """
+services:
+  a:
+    image: x
+    command: redis-server --save 60 --requirepass canary1%i
+    healthcheck: {test: [CMD, redis-cli, -a, canary1%i, ping]}
+  b:
+    image: x
+    entrypoint: [serve, --api-key=canary2, "postgres://u:canary3@db/shop"]
+    command: [sh, -c, "exec serve --password 'canary4'"]
+    environment: {DB_ROOT_PASSWORD: canary5}
+    healthcheck: {test: mysqladmin ping -pcanary5}
+  c: {image: x, command: [serve, shop], environment: {DB_PASSWORD: shop}}
+  d: {image: x, command: [serve, shop], environment: {DB_PASSWORD: shop, DB_USER: shop}}
+"""
+
+
+def test_passwords_that_are_written_out_in_commands_are_in_no_release(files: Files, root: Path) -> None:
+    planned = files.read(WRITTEN_OUT).planned
+    assert ("canary" in planned.public_text, "'--save', '60'" in planned.public_text) == (False, True)
+    assert planned.specs["shop-c"].config.command != planned.specs["shop-d"].config.command == ("serve", "shop")
+    a, b = (engine_gets(planned, service, root) for service in ("shop-a", "shop-b"))
+    assert (a.command[-1], a.health_test[-2]) == ("canary1%i", "canary1%i")
+    assert (b.entrypoint[1], b.health_test[-1]) == ("--api-key=canary2", "mysqladmin ping -pcanary5")
+    assert files.read(WRITTEN_OUT, current=planned.plan.release, **after(planned)).planned.specs == planned.specs
+
+
+def test_no_container_is_replaced_to_hide_a_password_that_is_stored_already(files: Files) -> None:
+    with mock.patch.object(secret_arguments, "_compile_passwords", return_value=re.compile("(?!)")):
+        old = files.read(WRITTEN_OUT).planned
+    assert "canary1" in old.public_text
+    cluster = {"current": old.plan.release, **after(old)}
+    assert files.read(WRITTEN_OUT, **cluster).planned.specs == old.specs
+    assert "changed" not in files.read(WRITTEN_OUT.replace("canary", "changed"), **cluster).planned.public_text
