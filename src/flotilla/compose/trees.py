@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import stat
 from collections.abc import Collection
@@ -15,6 +16,8 @@ from .cluster_keys import is_held_back
 
 #: What docker makes for a path that is missing.
 NEW_FOLDER = Entry("", FOLDER, 0o755)
+#: The extended attributes that decide what a container may do.
+_RIGHTS = frozenset({"system.posix_acl_access", "system.posix_acl_default", "security.capability"})
 
 
 @dataclass
@@ -25,6 +28,7 @@ class Tree:
     :ivar error: why it cannot be copied to machines
     :ivar losses: what a copy lacks, each with the first path that it applies to
     :ivar size: bytes of all contents
+    :ivar inodes: device and number of each of its files that has several names
     """
 
     entries: list[Entry] = field(default_factory=list)
@@ -32,6 +36,7 @@ class Tree:
     error: str = ""
     losses: dict[str, str] = field(default_factory=dict)
     size: int = 0
+    inodes: set[tuple[int, int]] = field(default_factory=set, compare=False)
 
 
 @dataclass(frozen=True)
@@ -60,6 +65,20 @@ def describe_folder(path: str) -> Entry:
     return Entry("", FOLDER, found.st_mode & MODE_BITS, found.st_uid, found.st_gid)
 
 
+def _note_losses(tree: Tree, path: str, name: str, found: os.stat_result) -> None:
+    """Note what the copy of a file, folder or link will lack."""
+    if found.st_mode & (stat.S_ISUID | stat.S_ISGID):
+        tree.losses.setdefault("setuid and setgid bits", name)
+    if stat.S_ISREG(found.st_mode) and found.st_nlink > 1:
+        if (found.st_dev, found.st_ino) in tree.inodes:
+            tree.losses.setdefault("hard links", name)
+        tree.inodes.add((found.st_dev, found.st_ino))
+    with contextlib.suppress(AttributeError, OSError):  # only Linux has the call, and not for every file system
+        # others are this computer's notes, such as the label of SELinux and the origin of a download
+        if _RIGHTS.intersection(os.listxattr(path, follow_symlinks=False)):
+            tree.losses.setdefault("ACLs and capabilities", name)
+
+
 def _add(tree: Tree, path: str, name: str, hidden: Collection[str], checkouts: Checkouts) -> None:
     """Add what is at a path under this name, with all below it but a cluster's keys and inventory.
 
@@ -70,8 +89,7 @@ def _add(tree: Tree, path: str, name: str, hidden: Collection[str], checkouts: C
     if kind is None:
         tree.losses.setdefault("sockets, pipes and devices", name)
         return
-    if found.st_mode & (stat.S_ISUID | stat.S_ISGID):
-        tree.losses.setdefault("setuid and setgid bits", name or ".")
+    _note_losses(tree, path, name or ".", found)
     if kind == LINK:
         content = os.fsencode(os.readlink(path))
     elif kind == FILE and path not in hidden:

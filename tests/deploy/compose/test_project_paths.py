@@ -109,6 +109,18 @@ def test_what_a_copy_lacks_is_told(files: Files) -> None:
     assert ("pipes" in pipes, "setuid" in bits) == (True, True)
 
 
+def test_hard_links_and_acls_are_not_dropped_in_silence(files: Files, monkeypatch: pytest.MonkeyPatch) -> None:
+    attributes = ["security.selinux"]
+    monkeypatch.setattr(os, "listxattr", lambda _path, **_options: attributes)
+    os.link(files.folder / "conf/rules", files.folder / "outside")
+    web = {"web": ["./conf:/c:ro"]}
+    assert plan(files, web).warnings == []
+    os.link(files.folder / "conf/rules", files.folder / "conf/twin")
+    attributes.append("system.posix_acl_access")
+    acls, links = plan(files, web).warnings
+    assert ("without ACLs" in acls, "without hard links, as of twin" in links) == (True, True)
+
+
 @pytest.mark.parametrize("place", ["", "ops/"])
 def test_a_mounted_project_has_no_inventory_and_no_repository_with_a_clusters_keys(files: Files, place: str) -> None:
     for name in (".git/HEAD", "lib/.git/HEAD", "lib/inventory.yml", f"{place}inventory.yml", f"{place}group_vars/all"):
