@@ -35,7 +35,7 @@
   tasks:
     - name: Ask etcd which snapshot it was made from
       flotilla.cluster.etcd_kv_info:
-        keys: [/flotilla/recovered]
+        keys: [/flotilla/recovered, /flotilla/recovered-access]
       module_defaults: &etcd
         group/flotilla.cluster.etcd: "{{ __flotilla_plan.hosts[inventory_hostname].etcd_access.patient }}"
       register: __recovered
@@ -64,7 +64,7 @@
 - name: Give the new machines their users of the restored etcd
   ansible.builtin.import_playbook: site.yml
 
-- name: Restore the data
+- name: End the snapshot's access keys
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
   strategy: linear
@@ -80,17 +80,41 @@
       changed_when: false
       run_once: true
 
-    # The lost machines knew which keys were removed after the snapshot.
-    - name: Name the keys that the snapshot has brought back
-      ansible.builtin.debug:
-        msg: >-
-          WARNING: the access keys {{ __names | join(', ') }} are valid again. End with 'flotilla access rm NAME' those
-          that were removed after the snapshot.
+    # Only the lost machines knew which of them were removed after the snapshot.
+    - name: Remove the access keys
+      when: not ansible_check_mode and __names | length > 0 and __recovered.data.get('/flotilla/recovered-access') != __recovery.sha256
+      run_once: true
       vars:
-        __names: "{{ (__access.stdout | from_json)['keys'] | map(attribute='name') }}"
-      when: not ansible_check_mode and __names | length > 0
+        __names: "{{ (__access.stdout | from_json)['keys'] | map(attribute='name') | list }}"
+      block:
+        - name: Remove them from the cluster
+          ansible.builtin.command:
+            argv: "{{ [__flotilla_look.host.folders.commands ~ '/flotilla', 'access', 'rm'] + __names }}"
+          changed_when: true
+
+        - name: Name them
+          ansible.builtin.debug:
+            msg: The access keys {{ __names | join(', ') }} have ended. Make those that you need anew with 'flotilla access add'.
+
+- name: Keep a second run from ending new access keys
+  hosts: "{{ etcd_group | default('etcd') }}"
+  gather_facts: false
+  strategy: linear
+  any_errors_fatal: true
+  tasks:
+    - name: Record in etcd that the snapshot's keys have ended
+      flotilla.cluster.etcd_kv:
+        keys:
+          /flotilla/recovered-access: "{{ __recovery.sha256 }}"
+      module_defaults: *etcd
       run_once: true
 
+- name: Restore the data
+  hosts: "{{ fleet_group | default('machines') }}"
+  gather_facts: false
+  strategy: linear
+  any_errors_fatal: true
+  tasks:
     - name: Restore the volumes of the lost machines from their backups
       ansible.builtin.command:
         argv: ["{{ __flotilla_look.host.folders.commands }}/flotilla", restore, --lost, --yes]

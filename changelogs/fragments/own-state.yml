@@ -10,7 +10,7 @@ bugfixes:
 security_fixes:
   - >-
     A restore of etcd brought back removed access keys. Machines now remember the keys that are removed from this version on, and remove them
-    again. ``disaster_recovery.yml``, whose machines are new, names the keys that are valid.
+    again. ``disaster_recovery.yml``, whose machines are new, ends all keys: make them anew.
 breaking_changes:
   - >-
     etcd_restore.yml - if units would stop or go back to an older version, it names them and changes nothing. Add ``-e fleet_accept_registry=true``

@@ -192,12 +192,12 @@ def test_a_recovery_that_has_failed_at_its_end_restores_a_snapshot_only_once(etc
     (commands / "flotilla").chmod(0o755)
     snapshot = tmp_path / "snapshot"
     given = {"etcd_restore_snapshot": str(snapshot), "etcd_confirm": "flotilla"}
-    for content, restores in (("first", 1), ("first", 1), ("second", 2)):
+    for content, restores, is_new in (("first", 1, True), ("first", 1, False), ("second", 2, True)):
         snapshot.write_text(content)
         code, said = play(
             books / "disaster_recovery.yml", tmp_path, pki_secrets={"etcd-users/files": "k" * 40}, **given
         )
-        assert (code, "the access keys ci are valid again" in said) == (2, True), said
+        assert (code, "The access keys ci have ended" in said) == (2, is_new), said
         assert runs.read_text().count("\n") == restores
 
 
