@@ -218,13 +218,31 @@ def test_a_drain_ends_a_verification_and_moves_no_clone(shop: Shop, monkeypatch,
     await_no_clone(shop)
 
 
-@pytest.mark.usefixtures("answers")
-def test_an_unasked_clone_reserves_nothing_and_ends_with_its_leader(shop: Shop, monkeypatch) -> None:
+def give_memory(shop):
     for machine in shop.cluster.machines:
         machine.presence.machine = replace(machine.presence.machine, memory=GIB)
         key, record = machine.keys.presence(machine.id), encode_machine(machine.presence.machine)
         lease = shop.cluster.run(machine.etcd.get(key)).lease
         shop.cluster.run(machine.etcd.txn([], [op_put(key, record, lease)]))
+
+
+def test_a_clone_needs_room_and_keeps_no_failover_from_it(shop: Shop) -> None:
+    give_memory(shop)
+    deploy(shop, db={"deploy": {"resources": {"reservations": {"memory": "600m"}}}})
+    file = json.loads((shop.folder / "compose.yaml").read_text())
+    file["x-flotilla"]["db"] = {"standby": "1m"}
+    (shop.folder / "compose.yaml").write_text(json.dumps(file))
+    shop.ok("up")
+    shop.ok("up", "-p", "look", "--clone=shop", "--from=standby")
+    assert "unreserved" in shop.refused("up", "-p", "more", "--clone=shop", "--from=standby")
+    (standby,) = (one for one in shop.cluster.machines if "look-db@1.service" in one.systemd.active)
+    shop.cluster.run(shop.cluster.machines[0].die())
+    wait("the failover", SECONDS, lambda: "shop-db@1.service" in standby.systemd.active, pause=1)
+
+
+@pytest.mark.usefixtures("answers")
+def test_an_unasked_clone_reserves_nothing_and_ends_with_its_leader(shop: Shop, monkeypatch) -> None:
+    give_memory(shop)
     resources = {"reservations": {"memory": "64m"}, "limits": {"memory": "128m"}}
     begin_unasked(shop, monkeypatch, "check", deploy={"resources": resources})
     assert ["MemoryReservation" in shop.content(unit) for unit in ("shop-db@1.service", CLONE)] == [True, False]

@@ -59,11 +59,13 @@ class Host:
     affinities: dict[str, int] = field(default_factory=dict)
     kept: set[str] = field(default_factory=set)
     """Replicas that stay even during a drain, as their data have not moved, and the units that run beside them."""
+    clones: frozenset[str] = frozenset()
+    """The units of clones, on any machine. What they reserve counts only against other clones."""
 
     def copy(self, machine: Machine) -> Host:
         """Return a host with the same units, on which more can be tried. It keeps none during a drain."""
         counts = self.choosy, self.memory, self.cpus, self.groups.copy(), self.affinities.copy()
-        return Host(machine, self.holds.copy(), *counts)
+        return Host(machine, self.holds.copy(), *counts, clones=self.clones)
 
     def add(self, name: str, needs: Requirements) -> None:
         self.holds[name] = needs
@@ -94,12 +96,14 @@ class Host:
         if needs.podman and release_order(self.machine.podman) < release_order(needs.podman):
             has = f"has podman {self.machine.podman}" if self.machine.podman else "has no podman with Quadlet"
             return f"{has}, and {needs.podman} is needed"
+        outranks = (needs.memory or needs.cpus) and name not in self.clones
+        yielding = [self.holds[one] for one in self.clones if one in self.holds] if outranks else []
         if needs.memory:
-            left = self.machine.memory - self.memory
+            left = self.machine.memory - self.memory + sum(one.memory for one in yielding)
             if needs.memory > left:
                 return f"has {size_text(max(0, left))} of memory unreserved, not {size_text(needs.memory)}"
         if needs.cpus:
-            left_cpus = self.machine.cpus - self.cpus
+            left_cpus = self.machine.cpus - self.cpus + sum(one.cpus for one in yielding)
             if needs.cpus > left_cpus + 1e-9:
                 return f"has {max(0.0, left_cpus):g} processors unreserved, not {needs.cpus:g}"
         if needs.max_per_machine and self.groups.get(group_of(name), 0) >= needs.max_per_machine:

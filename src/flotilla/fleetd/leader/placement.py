@@ -42,6 +42,8 @@ class Placement:
             key: given.bystanders[key].copy(machine) if key in given.bystanders else Host(machine)
             for key, machine in without_common_faults(given.machines).items()
         }
+        for host in self.hosts.values():
+            host.clones = given.clones
         self.healing = Healing(self.given)
         self.failed: dict[str, Failed] = {}
         """Of the units that leave their machine in this plan because they keep failing."""

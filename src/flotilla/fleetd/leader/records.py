@@ -231,7 +231,12 @@ class ClusterRecords:
             volumes=self.volumes,
             releasing=frozenset(name for name, one in self.applications.items() if one.active),
             paused=self._list_paused(),
+            clones=self._list_clone_units(),
         )
+
+    def _list_clone_units(self) -> frozenset[str]:
+        clones = {name for name, one in self.applications.items() if one.clone}
+        return frozenset(name for name, one in self.units.items() if clones and one.application in clones)
 
     def _list_paused(self) -> frozenset[str]:
         """Return the units that operations have stopped. Those of a broken restore wait for the next one."""

@@ -25,7 +25,7 @@ class SchedulerInput:
     ``volumes`` are by (machine, name). ``releasing`` are the applications whose release is under way.
     ``paused`` are the units that a backup or restore has stopped, and is to start again.
     ``bystanders`` has, by machine, further units that only take their place. A simulation spares work with them.
-    ``orders_starts`` is False in a simulation, where nothing comes up.
+    ``orders_starts`` is False in a simulation, where nothing comes up. ``clones`` are the units of clones.
     """
 
     units: Mapping[str, Unit]
@@ -43,6 +43,7 @@ class SchedulerInput:
     paused: frozenset[str] = frozenset()
     bystanders: Mapping[str, Host] = field(default_factory=dict)
     orders_starts: bool = True
+    clones: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)

@@ -59,7 +59,7 @@ class RecordsCopy(ClusterRecords):
         if any(one.needs.replaces for one in units.values()):
             return
         placement.place_all()
-        bound = {*placement.grouped, *placement.incomplete}.union(
+        bound = {*placement.grouped, *placement.incomplete, *placement.given.clones}.union(
             *(unit.needs.peers for unit in units.values()),
             *(unit.dependencies for unit in units.values() if is_quadlet(unit.name)),
         )
