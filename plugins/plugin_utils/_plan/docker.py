@@ -23,6 +23,7 @@ from .settings import Docker
 
 SYSTEM = "/etc/systemd/system"
 LISTEN = f"{SYSTEM}/docker.socket.d/flotilla-listen.conf"
+NFTABLES = f"{SYSTEM}/nftables.service.d/flotilla-docker.conf"
 WRITTEN = "# Written by role flotilla.cluster.docker\n"
 USER_NAME = re.compile(r"[a-z_][a-z0-9_-]{0,31}")
 IMAGE = re.compile(r"[a-z0-9]+([._/-]+[a-z0-9]+)*(:[A-Za-z0-9_][A-Za-z0-9_.-]{0,127})?")
@@ -347,6 +348,16 @@ class Machine:
             {"path": f"{SYSTEM}/docker.service.d/flotilla-live-restore.conf", "content": drop_in, "restart": False},
         ]
 
+    def _nftables_files(self) -> list[File]:
+        """Debian's nftables.conf begins with "flush ruleset"."""
+        program = f"{self.library}/docker-rules"
+        # "-": the firewall has to load even if this script fails
+        drop_in = f"{WRITTEN}[Service]\nExecStartPost=-{program}\nExecReload=-{program}\n"
+        return [
+            {"path": program, "content": self.host.layout.script(RESTORE_RULES), "mode": "0755", "restart": False},
+            {"path": NFTABLES, "content": drop_in, "restart": False},
+        ]
+
     def _rootless_files(self) -> list[File]:
         """Without root's powers: docker.service has the user's own systemd run it, and the socket stays where it is."""
         script = self._script("docker-rootless")
@@ -451,10 +462,11 @@ class Machine:
             "files": [
                 *(self._podman_files() if self.podman else self._engine_files()),
                 *self._container_files(),
+                *(self._nftables_files() if rules else []),
                 *([self._script("docker-probe")] if asked.probe else []),
                 *registries,
             ],
-            "absent": [] if asked.listen or self.podman else [LISTEN],
+            "absent": [*([] if asked.listen or self.podman else [LISTEN]), *([] if rules else [NFTABLES])],
             # Not every package restarts docker when it is replaced: its list of sums is another one then.
             "reads": [*self.tls_files, *(f"/var/lib/dpkg/info/{name}.md5sums" for name in sums)],
             "restart": asked.restart,
@@ -470,6 +482,15 @@ for chain in 'nat PREROUTING' 'filter FORWARD'; do
     echo "somebody has removed the rules of docker from iptables ($chain)"
     exit 1
 done
+"""
+RESTORE_RULES = f"""\
+#!/bin/sh
+# Restarts a docker that has lost its rules, if its containers outlive that. Written by role flotilla.cluster.docker.
+(
+{RULES}) && exit 0
+systemctl is-active --quiet docker.service || exit 0
+[ "$(timeout 10 docker info --format '{{{{.LiveRestoreEnabled}}}}')" = true ] || exit 0
+exec systemctl --no-block try-restart docker.service
 """
 
 

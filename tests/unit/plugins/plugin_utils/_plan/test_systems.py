@@ -10,7 +10,10 @@ on the day when this was written. All others are written from documentation; nob
 
 from __future__ import annotations
 
+import os
+import subprocess
 import typing as t
+from pathlib import Path
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._host.facts import package_format, parse_os_release
@@ -293,3 +296,19 @@ def test_what_needs_apt_is_refused_without_it() -> None:
 @pytest.mark.parametrize("name", SYSTEMS)
 def test_a_system_is_asked_for_packages_in_its_own_way(name: str) -> None:
     assert package_format(SYSTEMS[name].release) == ("deb" if name.startswith(("debian", "ubuntu")) else "rpm")
+
+
+@pytest.mark.parametrize(
+    ("rules", "is_live", "restarts"), [("", "true", True), ("-j DOCKER", "true", False), ("", "false", False)]
+)
+def test_a_reload_of_nftables_brings_back_the_rules_of_docker_and_stops_no_container(
+    tmp_path: Path, rules: str, is_live: str, restarts: bool
+) -> None:
+    files = {one["path"]: one.get("content", "") for one in of_docker(machine("debian-13")).services[-1]["files"]}
+    script = files[files[docker.NFTABLES].partition("ExecReload=-")[2].strip()]
+    for name, body in {"iptables": f"echo {rules}", "docker": f"echo {is_live}", "systemctl": 'echo "$@"'}.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")
+        (tmp_path / name).chmod(0o755)
+    words = ["sh", "-c", script.replace("/sys/class/net/docker0", str(tmp_path))]
+    said = subprocess.check_output(words, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"}, text=True)
+    assert ("try-restart docker.service" in said) is restarts
