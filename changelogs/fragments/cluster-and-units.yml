@@ -7,3 +7,6 @@ breaking_changes:
   - >-
     Secrets - a CI job refuses to create or rotate the cluster's secrets, as AWX does. Set ``pki_read_only`` to false for a job that commits
     ``.pki``, or throws its cluster away.
+  - >-
+    fleetctl - ``start`` of a global unit ends with 1 if a machine that fits has not reported it after ten seconds, unless ``Conflicts=`` keeps
+    it off. Narrow it with ``MachineMetadata=``, or pass ``--no-block``.

@@ -597,10 +597,15 @@ def test_a_global_unit_that_fits_nowhere_ends_with_the_reason(ctl: Ctl) -> None:
     assert ctl("start", "--no-block", "glob.service") == Result(0, triggered, "")
 
 
-def test_a_machine_that_a_global_unit_does_not_come_to_is_named(ctl: Ctl, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As for a conflict, which only the engine knows of."""
+def test_a_machine_without_a_global_unit_is_a_failure_but_for_a_conflict(
+    ctl: Ctl, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(wait, "UNTOLD_GRACE", 0.1)
-    monkeypatch.setattr(ctl.cluster, "_machines_for", lambda _unit: [F1, F2])
+    monkeypatch.setattr(ctl.cluster, "_machines_for", lambda unit: [F1, F2] if unit.is_global else [F3])
+    result = ctl("start", "glob.service")
+    assert (result.status, result.err.partition(":")[0]) == (1, f"Unit glob.service is not on machine {F3}")
+    Path("rival.service").write_text("[Service]\nExecStart=/bin/true\n[X-Fleet]\nConflicts=glob*\n")
+    ctl.ok("start", "rival.service")
     result = ctl("start", "glob.service")
     assert (result.status, result.err) == (0, f"Unit glob.service is not on machine {F3}\n")
 

@@ -14,6 +14,7 @@ from typing import NamedTuple
 from ..common.unit import events
 from ..common.unit.api import FleetApi
 from ..common.unit.events import LOOK, SETTLE
+from ..common.unit.glob import glob_match
 from ..common.unit.progress import (
     DONE,
     ENDED,
@@ -40,7 +41,7 @@ MANY = 8  # units from which on events that come together are taken in one look
 
 UNTOLD = "untold"
 """A global unit is as it shall be on all machines that report it, but another one that fits does not report it."""
-UNTOLD_GRACE = 10.0  # seconds after which the engine is taken to have left that machine out, as for a conflict
+UNTOLD_GRACE = 10.0  # seconds after which that is a failure, unless Conflicts= keeps it off these machines
 
 
 class Seen(NamedTuple):
@@ -54,6 +55,12 @@ class Seen(NamedTuple):
         return name in self.units and self.units[name].needs.is_global
 
 
+def _list_fitting(goal: Goal, unit: Unit, machines: list[Machine]) -> set[str]:
+    """Return the ids of the machines that a global unit is meant for."""
+    fitting = {one.id for one in machines if not one.draining and fits(unit.needs, one)}
+    return {goal.machine} if goal.machine else fitting.intersection(unit.needs.machines or fitting)
+
+
 def judge(goal: Goal, seen: Seen) -> Progress:
     """As :func:`progress`, for global units, too."""
     unit, states = seen.units.get(goal.name), seen.states[goal.name]
@@ -62,8 +69,7 @@ def judge(goal: Goal, seen: Seen) -> Progress:
     told = {state.machine_id for state in states}
     if goal.state == "inactive" or (goal.state == "loaded" and goal.stops):
         return everywhere(goal, unit, states, told)
-    fitting = {one.id for one in seen.machines if not one.draining and fits(unit.needs, one)}
-    fitting = {goal.machine} if goal.machine else fitting
+    fitting = _list_fitting(goal, unit, seen.machines)
     if not fitting:
         return Progress(UNPLACED, f"{goal.title} cannot be scheduled: {unit.reason or 'no machine fits'}")
     step = everywhere(goal, unit, states, told & fitting or fitting)
@@ -164,8 +170,11 @@ class Waiter:
                     self._reached(name, seen.units.get(name))
                 left = (of_global if seen.is_global(name) else of_single).left(name, step, now)
                 if step.kind == DONE or out_of_time or left == 0:
-                    is_cut_short = step.kind == UNTOLD and left != 0
-                    outcomes.append(self._outcome(goal, step._replace(kind=WAITING) if is_cut_short else step))
+                    if step.kind == UNTOLD and left != 0:
+                        step = step._replace(kind=WAITING)
+                    elif step.kind == UNTOLD and self._is_kept_off(goal, seen):
+                        step = step._replace(kind=DONE)
+                    outcomes.append(self._outcome(goal, step))
                     del pending[name]
                 else:
                     pause, last = min(pause, LOOK if left is None else left), step.text
@@ -177,13 +186,27 @@ class Waiter:
             pause = min(pause, max(started + self._seconds - now, 0.01))
             events.pause(set(pending), pause, SETTLE if len(pending) > MANY else 0)
 
+    def _is_kept_off(self, goal: Goal, seen: Seen) -> bool:
+        """Return whether each machine that does not report a global unit has a unit that conflicts with it."""
+        unit = seen.units[goal.name]
+        rivals = {
+            other.name
+            for other in self._client.units()
+            if any(glob_match(pattern, other.name) for pattern in unit.needs.conflicts)
+            or any(glob_match(pattern, unit.name) for pattern in other.needs.conflicts)
+        }
+        taken = {state.machine_id for state in self._client.states_named({unit.name, *rivals})}
+        return _list_fitting(goal, unit, seen.machines) <= taken
+
     def _outcome(self, goal: Goal, step: Progress) -> Outcome:
         """Of a unit that is what it shall be, has come to an end, or is out of time."""
         name, text = goal.name, step.text
-        if step.kind in (DONE, ENDED, UNTOLD):
+        if step.kind in (DONE, ENDED):
             return Outcome(name, True, text)
         if step.kind == WAITING:
             text = f"Gave up on {goal.subject} after {self._attempts} rounds of {ROUND:g} s: {text}"
+        elif step.kind == UNTOLD:
+            text += ": see that it has room and free ports for it, and 'journalctl -u fleet' there"
         elif step.kind in (FAILED, LOOPING) and not goal.replica:
             text += f": see fleetctl journal {name}"
         elif step.kind == REFUSED and goal.state != "loaded" and not goal.replica:
