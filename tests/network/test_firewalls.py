@@ -187,7 +187,7 @@ def test_a_broken_path_to_containers_is_told_and_cuts_no_machine_off(shop: Appli
     assert shop.ask("web", "db:7000") == ["new"]
 
 
-def test_two_holders_of_a_floating_address_are_a_notice(shop: Application, lab: Lab) -> None:
+def test_vrrp_passes_ufw_and_firewalld_and_two_holders_are_a_notice(shop: Application, lab: Lab) -> None:
     address = free_address(lab)
     said = shop.deploy({"web": WEB}, ours={"web": {"listen": [{"port": 80}], "floating": {"address": address}}})
     assert f"shop-web answers at http://{address}:80" in said
@@ -195,13 +195,17 @@ def test_two_holders_of_a_floating_address_are_a_notice(shop: Application, lab: 
     def list_holders() -> list[str]:
         return [host for host, text in lab.on_all(f"ip address show to {address}/32").items() if text]
 
-    with changed(lab, lab.hosts, UFW, "ufw --force reset"):
+    for change, undo in ((UFW, "ufw --force reset"), (FIREWALLD, NO_FIREWALLD)):
+        with changed(lab, lab.hosts, change, undo):
+            lab.on_all("systemctl restart flotilla-supervisor")  # or it takes until its repair of each minute
+            time.sleep(3)  # a machine that hears no other one has taken the address by now
+            wait("one holder", 20, lambda: len(list_holders()) == 1)
+    block = "nft 'table inet own { chain input { type filter hook input priority 0; ip protocol 112 drop; }; }'"
+    with changed(lab, lab.hosts, block, "nft delete table inet own"):
         wait(
             "the notice",
             150,
             lambda: f"3 machines have the floating address {address}" in lab.fleetctl("notices", check=False),
             pause=3,
         )
-        (command,) = re.findall("'(ufw .*?)'", lab.fleetctl("notices", check=False))
-        lab.on_all(command)
-        wait("one holder", 20, lambda: len(list_holders()) == 1)
+    wait("one holder", 20, lambda: len(list_holders()) == 1)

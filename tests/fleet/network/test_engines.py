@@ -180,6 +180,7 @@ asyncio.run(kernel.Kernel(SETTINGS).prepare())
 once = sh("iptables -S; iptables -t raw -S")
 asyncio.run(kernel.Kernel(SETTINGS).prepare())
 assert sh("iptables -S; iptables -t raw -S") == once
+assert "-A INPUT -d 224.0.0.218/32 ! -p udp -j ACCEPT" in once, "VRRP"
 print(json.dumps([reaches(*pair) for pair in pairs]))
 asyncio.run(kernel.remove(SETTINGS))
 assert "flotilla-mesh" not in sh("iptables-save")

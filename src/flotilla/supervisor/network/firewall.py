@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from ...common.network import BRIDGE, INTERFACES
+from ...common.reserved_ports import VRRP_GROUP
 from ...messages.connections import FIREWALLD, IPTABLES, NFTABLES, UFW, Firewall
 from .system import CommandError, ask_ip, run
 
@@ -25,11 +26,14 @@ _UFW_SETTINGS = Path("/etc/ufw/ufw.conf")
 _FIREWALLD_RUNS = "/run/systemd/units/invocation:firewalld.service"
 _FIREWALLD = ("org.fedoraproject.FirewallD1", "/org/fedoraproject/FirewallD1", "org.fedoraproject.FirewallD1.zone")
 _TRUSTED, _OF_DOCKER = "trusted", "docker"
+#: Without it every machine takes a floating address.
+_VRRP = f'rule family="ipv4" destination address="{VRRP_GROUP}" protocol value="112" accept'
 
 
-async def _call_firewalld(method: str, *arguments: str) -> Any:
+async def _call_firewalld(method: str, *arguments: str | int) -> Any:
     """Return the result of a method about zones. Raises OSError. firewall-cmd would take half a second for each."""
-    signature = ("s" * len(arguments), *arguments) if arguments else ()
+    types = "".join("s" if isinstance(one, str) else "i" for one in arguments)
+    signature = (types, *map(str, arguments)) if arguments else ()
     said = await run("busctl", "--auto-start=no", "--json=short", "call", *_FIREWALLD, method, *signature, name=method)
     return json.loads(said)["data"][0]
 
@@ -40,10 +44,16 @@ async def _list_bindings() -> dict[str, str]:
     return {interface: zone for zone, bound in zones.items() for interface in bound.get("interfaces", ())}
 
 
+def _list_outer_zones(bound: Mapping[str, str]) -> list[str]:
+    """Return the zones by which other machines' packets may come; "" is the default one."""
+    return sorted({"", *bound.values()} - {_TRUSTED, _OF_DOCKER})
+
+
 async def trust_interfaces() -> None:
     """Put those of the network's interfaces that have no zone into one that accepts all, until firewalld's next reload.
 
-    The network's own rules judge their packets. A reload deletes a table, upon which this is called again.
+    The network's own rules judge their packets. VRRP is let in too.
+    A reload deletes a table, upon which this is called again.
     """
     if not os.path.lexists(_FIREWALLD_RUNS):
         return
@@ -53,6 +63,9 @@ async def trust_interfaces() -> None:
             # docker binds its bridges when it starts, and fails if it finds one in another zone than its own
             is_of_docker = interface == BRIDGE and _OF_DOCKER in await _call_firewalld("getZones")
             await _call_firewalld("addInterface", _OF_DOCKER if is_of_docker else _TRUSTED, interface)
+        for zone in _list_outer_zones(bound):
+            if not await _call_firewalld("queryRichRule", zone, _VRRP):
+                await _call_firewalld("addRichRule", zone, _VRRP, 0)  # 0: no timeout
     except OSError as error:  # containers still start, and "flotilla network" tells what they cannot reach
         log.warning("firewalld does not let the network's interfaces through: %s", error)
 
@@ -60,9 +73,13 @@ async def trust_interfaces() -> None:
 async def release_interfaces() -> None:
     """Undo :func:`trust_interfaces`."""
     with suppress(OSError):  # firewalld does not run
-        for interface, zone in (await _list_bindings()).items():
+        bound = await _list_bindings()
+        for interface, zone in bound.items():
             if interface in INTERFACES and zone in (_TRUSTED, _OF_DOCKER):
                 await _call_firewalld("removeInterface", zone, interface)
+        for zone in _list_outer_zones(bound):
+            if await _call_firewalld("queryRichRule", zone, _VRRP):
+                await _call_firewalld("removeRichRule", zone, _VRRP)
 
 
 async def _find_uplink_zone() -> str:

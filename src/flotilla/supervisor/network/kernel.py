@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from ...common.network import ADMIT_OUT, BRIDGE, MESH, PORTS_LINK, NetworkSettings
+from ...common.reserved_ports import VRRP_GROUP
 from . import firewall, rules
 from .system import CommandError, run, succeeds
 from .view import View
@@ -64,6 +65,8 @@ def _permits(settings: NetworkSettings) -> list[Permit]:
         Permit("filter", "FORWARD", f"-o {BRIDGE} -m conntrack --ctstate RELATED,ESTABLISHED,DNAT"),
         Permit("filter", "INPUT", f"-i {MESH}"),
         Permit("filter", "INPUT", f"-d {settings.resolver}/32 -i {BRIDGE}"),
+        # Without VRRP every machine takes a floating address. Versions of iptables list that protocol differently.
+        Permit("filter", "INPUT", f"-d {VRRP_GROUP}/32 ! -p udp"),
     ]
 
 
