@@ -4,6 +4,7 @@ bugfixes:
   - flotilla, fleetctl - in a folder with inventories of two clusters they ask for ``--cluster``, and no longer follow the last ``site.yml``.
   - docker - gets its rules back when ``nftables.service`` is reloaded or restarted. Builds and containers of units had lost the outside.
   - Floating address - the supervisor lets VRRP through ufw, iptables and firewalld, behind which every machine took the address.
+  - Routes - a route to another application's service no longer answers 503 while that service changes its port.
 breaking_changes:
   - >-
     Secrets - a CI job refuses to create or rotate the cluster's secrets, as AWX does. Set ``pki_read_only`` to false for a job that commits

@@ -6,10 +6,11 @@
 
 from dataclasses import replace
 from typing import Any
+from unittest import mock
 
 import pytest
 
-from flotilla.common.network import ApplicationNetwork, Endpoint, RouteOptions
+from flotilla.common.network import ApplicationNetwork, Endpoint, NetworkService, NetworkSettings, RouteOptions
 from flotilla.common.unit.file import serialize
 from flotilla.fleetd.releases import transition
 from flotilla.plan.render import files, units
@@ -17,6 +18,7 @@ from flotilla.plan.render import proxy as render
 from flotilla.spec.deployment import Deployment, read_descriptions
 from flotilla.spec.proxy import Proxy
 from flotilla.supervisor.network.checks import is_route
+from flotilla.supervisor.network.view import View
 
 SITE = {"service": "web", "host": "shop.example"}
 ADMIN = {"path": "/admin", "allow": ["192.0.2.1"]}
@@ -130,3 +132,12 @@ def test_a_route_knows_the_ports_of_both_versions_until_the_replicas_have_change
         replicas = (Endpoint("", "web", ports=ports) for ports in ((), (80,), (80, 81), (81,)))
         assert [*map(meanwhile.routes[0].choose_target, replicas)] == [80, 80, 80, 81]
     assert transition.while_going(old, new) == new
+
+
+def test_a_route_of_another_application_reaches_each_replica_at_the_port_of_its_version() -> None:
+    (route,) = render.routes(proxy(), ())
+    old, new = (ApplicationNetwork((NetworkService("web", 256, announce=(port,)),)) for port in (80, 81))
+    seen = View(mock.Mock(NetworkSettings), "a", applications={"shop": transition.while_coming(old, new)})
+    replicas = (Endpoint("", "web", ports=ports) for ports in ((80,), (81,)))
+    assert [*map(seen.resolve(route).choose_target, replicas)] == [80, 81]
+    assert transition.while_coming(new, new) == transition.while_going(old, new) == new

@@ -203,6 +203,7 @@ class NetworkService:
     :ivar dnsrr: whether its names resolve to the addresses of its replicas, in place of the service's
     :ivar drain_timeout: seconds for which a replica that is to stop may finish its requests
     :ivar firewalled: those of its machines' ports for which their firewalls decide; the engine opens any other to all
+    :ivar old_port: during a release that changes the first port of ``announce``, the one before; else 0
     """
 
     name: str
@@ -221,6 +222,7 @@ class NetworkService:
     dnsrr: bool = False
     drain_timeout: int = DRAIN_SECONDS
     firewalled: tuple[MachinePort, ...] = ()
+    old_port: int = 0
 
 
 @dataclass(frozen=True)

@@ -15,6 +15,13 @@ def _services(before: ApplicationNetwork, after: ApplicationNetwork) -> tuple[Ne
     return (*after.services, *(service for service in before.services if not after.service(service.name)))
 
 
+def _with_old_port(new: NetworkService, before: ApplicationNetwork) -> NetworkService:
+    """Other applications' routes name no port, and have to reach the old replicas too."""
+    old = before.service(new.name)
+    is_changed = old and old.announce and old.announce[:1] != new.announce[:1]
+    return replace(new, old_port=old.announce[0]) if old and is_changed else new
+
+
 def _meanwhile(new: Route, before: ApplicationNetwork, is_rollback: bool) -> Route:
     """A maintenance page and a limit on clients hold before the first new replica starts, and until the last is up."""
     old = next((one for one in before.routes if one.key == new.key), None)
@@ -48,7 +55,8 @@ def while_coming(
     going = (one for one in before.routes if one.key not in keys and one.options.guards)
     guarding = (one for one in going if (one.address, one.port, one.mode, one.tls) in ports)
     staying = (_meanwhile(one, before, is_rollback) for one in after.routes)
-    return ApplicationNetwork(_services(before, after), (*staying, *guarding))
+    services = tuple(_with_old_port(one, before) for one in _services(before, after))
+    return ApplicationNetwork(services, (*staying, *guarding))
 
 
 def while_going(before: ApplicationNetwork, after: ApplicationNetwork) -> ApplicationNetwork:

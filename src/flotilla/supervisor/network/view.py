@@ -129,7 +129,8 @@ class View:
         for service in () if route.service else filter(None, map(self.services.get, (name, name.rpartition(".")[0]))):
             for port in service.announce:
                 if title(service.name, service.announce, port) == name:
-                    return replace(route, service=service.name, target=port)
+                    other = service.old_port if name == service.name else 0
+                    return replace(route, service=service.name, target=port, other_target=other)
         return route
 
     def list_firewalled(self, address: str) -> list[MachinePort]:
