@@ -31,7 +31,7 @@ def hello(machines: list[Machine]) -> None:
     host = machines[0].host
     host.check_output("printf %%s %s >/run/hello.service && fleetctl start /run/hello.service", text)
     # the unit is active as soon as "docker run" has started
-    answers = "docker exec hello wget -q -O /dev/null http://127.0.0.1:8080/"
+    answers = "docker exec fleet-hello wget -q -O /dev/null http://127.0.0.1:8080/"
     wait("the container hello answers", 120, lambda: any(one.host.run(answers).rc == 0 for one in machines))
 
 

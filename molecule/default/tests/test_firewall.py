@@ -39,7 +39,7 @@ def stranger(machines: list[Machine], private_port: int) -> Iterator[Stranger]:
 def test_a_stranger_reaches_ssh_and_what_was_published(
     machines: list[Machine], stranger: Stranger, address: str
 ) -> None:
-    hello = {8080} if machines[0].host.check_output("docker ps --quiet --filter name=^hello$") else set()
+    hello = {8080} if machines[0].host.check_output("docker ps --quiet --filter name=^fleet-hello$") else set()
     assert stranger.open_ports(address) == {22, 50001, *hello}
 
 

@@ -44,7 +44,7 @@ def test_container_answers_over_the_network(machines: list[Machine]) -> None:
 
 
 def test_container_runs_on_that_machine_alone(machines: list[Machine]) -> None:
-    running = [machine.host.check_output("docker ps --quiet --filter name=^hello$") for machine in machines]
+    running = [machine.host.check_output("docker ps --quiet --filter name=^fleet-hello$") for machine in machines]
     assert len([container for container in running if container]) == 1
 
 

@@ -139,7 +139,7 @@ def test_no_port_is_open_that_nobody_asked_for(host: Host) -> None:
         ("tcp", "10.67.0.1", 61953, "supervisor"),
         ("udp", "10.67.0.1", 61953, "supervisor"),
     }
-    if host.check_output("docker ps --quiet --filter name=^hello$"):
+    if host.check_output("docker ps --quiet --filter name=^fleet-hello$"):
         wanted.add(("tcp", "any", 8080, "docker-proxy"))
     found = set()
     for line in host.check_output("ss --no-header --listening --numeric --tcp --udp --processes").splitlines():

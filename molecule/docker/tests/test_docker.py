@@ -206,7 +206,7 @@ def test_an_example_unit_runs_with_podman(stranger: Machine) -> None:
             "import socket\n"
             "engine = socket.socket(socket.AF_UNIX)\n"
             "engine.connect('/var/run/docker.sock')\n"
-            "engine.sendall(b'GET /containers/hello/json HTTP/1.0\\r\\nHost: engine\\r\\n\\r\\n')\n"
+            "engine.sendall(b'GET /containers/fleet-hello/json HTTP/1.0\\r\\nHost: engine\\r\\n\\r\\n')\n"
             "print(engine.makefile().read())\n"
         )
         assert '"Running":true' in host.check_output("python3 -c %s", code)
