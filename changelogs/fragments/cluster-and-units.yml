@@ -12,3 +12,6 @@ breaking_changes:
   - >-
     fleetctl - ``start`` of a global unit ends with 1 if a machine that fits has not reported it after ten seconds, unless ``Conflicts=`` keeps
     it off. Narrow it with ``MachineMetadata=``, or pass ``--no-block``.
+  - >-
+    Quadlets - three warnings are refusals now, for content that is not stored yet. Put a secret that only podman has into ``secrets/NAME``.
+    Give a file for rootless podman ``User=`` or ``UserNS=`` (``host`` for root). Give a changed network or volume another name, or destroy it first.

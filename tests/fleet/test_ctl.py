@@ -198,7 +198,7 @@ def test_a_quadlet_under_another_name_comes_when_the_old_one_has_gone(ctl: Ctl, 
     ctl.ok(*start)
     (folder / "web.container").rename(folder / "front.container")
     (folder / "other.container").unlink()
-    (folder / "app.network").write_text("[Network]\nLabel=a=b\n")
+    (folder / "app.network").write_text("[Network]\nNetworkName=other\n")
     result = ctl(*start)
     assert [line.split()[1] for line in result.out.splitlines()] == [
         "web.container",  # which has the port
@@ -206,7 +206,7 @@ def test_a_quadlet_under_another_name_comes_when_the_old_one_has_gone(ctl: Ctl, 
         "front.container",
         "other.container",
     ]
-    assert result.err == "WARNING: a network that podman has already stays as it is: see docs/quadlets.md\n"
+    assert (result.status, result.err) == (0, "")
 
 
 def test_session_with_instances_and_globals(ctl: Ctl) -> None:

@@ -29,7 +29,7 @@ from flotilla.common.unit.quadlet import (
     with_parts,
 )
 from flotilla.common.unit.records import Unit, UnitState
-from flotilla.common.unit.resources import quadlet_warnings, usage_of
+from flotilla.common.unit.resources import find_quadlet_refusal, quadlet_warnings, usage_of
 from flotilla.fleetd.cluster.remote_exec import Answer
 
 
@@ -371,8 +371,34 @@ def test_files_and_secrets_come_along_however_they_are_named(ctl: Ctl, line: str
     assert ctl("cat", "a.container")[1].splitlines()[-1] == stored
 
 
-def test_a_secret_that_the_cluster_does_not_have_is_left_to_podman_with_a_warning(ctl: Ctl) -> None:
-    Path("a.container").write_text("[Container]\nImage=a\nSecret=own\n")
+@pytest.mark.parametrize(
+    ("file", "text", "why"),
+    [
+        ("web.container", "[Container]\nImage=a\nSecret=own\n", "the cluster has no secret own"),
+        ("web.container", "[Container]\nImage=a\nVolume=%h/a:/a\n", "written for rootless podman"),
+        ("web.container", "[Container]\nImage=a\nUserNS=keep-id\n", "written for rootless podman"),
+        ("web.container", "[Container]\nImage=a\nVolume=%h/a:/a\nUserNS=host\n", ""),
+        ("app.network", "[Network]\nInternal=true\n", "'podman network rm systemd-app'"),
+        ("app.network", "[Network]\nInternal=true\nNetworkName=inner\n", ""),
+        ("data.volume", "[Volume]\nType=tmpfs\n", "podman never changes a volume"),
+        ("data.volume", "[Unit]\nDescription=rows\n", ""),
+    ],
+)
+def test_content_that_would_not_do_what_it_says_is_refused(ctl: Ctl, file: str, text: str, why: str) -> None:
+    assert ctl("submit", "shop/")[0] == 0
+    before = ctl("cat", file)[1]
+    Path("shop", file).write_text(text)
+    status, _out, err = ctl("submit", "--replace", "shop/")
+    assert (status, why in err, ctl("cat", file)[1] == before) == (int(bool(why)), True, bool(why))
+
+
+def test_a_quadlet_that_is_stored_already_meets_no_new_refusal() -> None:
+    stored = options("[Container]\nSecret=own\nVolume=%h/a:/a")
+    assert find_quadlet_refusal("a.container", (*stored, *options("[Container]\nImage=new")), stored) == ""
+
+
+def test_a_unit_for_one_machine_may_use_a_secret_of_its_podman(ctl: Ctl) -> None:
+    Path("a.container").write_text(f"[X-Fleet]\nMachineID={'f' * 32}\n[Container]\nImage=a\nSecret=own\n")
     assert "WARNING: Unit a.container: secret own is not one of the cluster's files" in ctl("submit", "a.container")[2]
     assert ctl("cat", "a.container")[1].endswith("Secret=own\n")
 

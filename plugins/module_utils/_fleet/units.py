@@ -38,7 +38,7 @@ from .._common.unit.progress import (
     Progress,
 )
 from .._common.unit.records import Unit, UnitState, with_names
-from .._common.unit.resources import quadlet_warnings
+from .._common.unit.resources import find_quadlet_refusal, quadlet_warnings
 from .._common.unit.written import find_misspelling, parse_written
 from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
@@ -234,14 +234,15 @@ def _with_names(client: FleetClient, text: str, most: int) -> str:
 def plan_units(wanted: t.Sequence[WantedUnit], stored: t.Mapping[str, Unit]) -> list[Action]:
     """What to do, in the order asked.
 
-    :raises OptionError: for a unit that has no content anywhere, or a new one with a misspelt requirement
+    :raises OptionError: for a unit that has no content anywhere, or new content that would not do what it says
     """
     try:
         actions = plan_actions(wanted, stored)
     except ValueError as error:
         raise OptionError(str(error)) from None
-    for action in actions:
-        if action.sends_content and (why := next(filter(None, map(find_misspelling, action.options)), "")):
+    for action in (one for one in actions if one.sends_content):
+        refusal = find_quadlet_refusal(action.name, action.options, action.before.options if action.before else ())
+        if why := next(filter(None, map(find_misspelling, action.options)), refusal):
             raise OptionError(f"unit {action.name}: {why}")
     return actions
 

@@ -20,6 +20,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from .claim import Claim
+from .file import requirements
 from .name import is_part, is_quadlet, is_template
 from .option import UnitOption
 from .quadlet import (
@@ -282,6 +283,7 @@ def kube_marks(yaml: str) -> list[UnitOption]:
     return marks
 
 
+_CONFINING = ("User", "UserNS", "UIDMap", "SubUIDMap")
 _ROOTLESS = {
     ("Container", "Network"): r"^(pasta|slirp4netns)",
     **dict.fromkeys(((section, "UserNS") for section in ("Container", "Kube", "Pod")), "^keep-id"),
@@ -293,7 +295,7 @@ def _rootless_sign(options: Options) -> UnitOption | None:
     for option in options:
         if re.search(_ROOTLESS.get((option.section, option.name), r"(?<!%)%[hU]|/run/user/"), option.value):
             return option
-    confined = any(option.name in ("User", "UserNS", "UIDMap", "SubUIDMap") for option in options)
+    confined = any(option.name in _CONFINING for option in options)
     targets = " ".join(values_of(options, "Install", "WantedBy")).split()
     if "default.target" in targets and "multi-user.target" not in targets and not confined:
         return UnitOption("Install", "WantedBy", "default.target")
@@ -317,3 +319,53 @@ def quadlet_warnings(name: str, options: Iterable[UnitOption]) -> list[str]:
             " %h is /root: docs/quadlets.md says how to confine it"
         )
     return warnings
+
+
+#: Keys of a network or volume that podman does not fix when it makes one.
+_CHANGEABLE = ("ContainersConfModule", "GlobalArgs", "NetworkDeleteOnStop", "NetworkName", "ServiceName", "VolumeName")
+
+
+def _list_fixed(kind: str, options: Options) -> list[UnitOption]:
+    return sorted(one for one in options if one.section == kind.capitalize() and one.name not in _CHANGEABLE)
+
+
+def _list_local_secrets(name: str, options: Options) -> set[str]:
+    """Return the secrets that a unit would lack on its next machine."""
+    makes_them = any("secret create" in option.value for option in options)
+    if makes_them or is_template(name) or requirements(name, options).machine_id:
+        return set()
+    return {secret for secret in usage_of(name, options).secrets if not secret.startswith(f"{FILES}/")}
+
+
+def _needs_rootless(options: Options) -> str:
+    """Return the key by which a Quadlet counts on podman without root, unless it says as whom it runs; else ""."""
+    own = (one for one in options if one.section in ("Container", "Kube", "Pod") and "keep-id" not in one.value)
+    sign = None if any(one.name in _CONFINING for one in own) else _rootless_sign(options)
+    return sign.name if sign and sign.section != "Install" else ""  # files for root have default.target too
+
+
+def find_quadlet_refusal(name: str, options: Iterable[UnitOption], stored: Iterable[UnitOption]) -> str:
+    """Return why new content would not do what it says, or "". What the stored content has already is let pass."""
+    options, stored, kind = tuple(options), tuple(stored), name.rpartition(".")[2]
+    if kind in ("network", "volume") and stored:
+        made = podman_name(name, stored)
+        if made == podman_name(name, options) and _list_fixed(kind, stored) != _list_fixed(kind, options):
+            return (
+                f"podman never changes a {kind} that exists: set another {kind.capitalize()}Name=, or stop its units,"
+                f" run 'fleetctl destroy {name}' and on their machines 'podman {kind} rm {made}', and start them again"
+                + " (either way the volume is empty)"
+                * (kind == "volume")
+            )
+    if not is_quadlet(name) or is_part(name):
+        return ""
+    if secrets := sorted(_list_local_secrets(name, options) - _list_local_secrets(name, stored)):
+        return (
+            f"the cluster has no secret {secrets[0]}: put it in secrets/{secrets[0]} beside the unit's file and deploy"
+            " with fleetctl, or give the MachineID= of a machine whose podman has it"
+        )
+    if (key := _needs_rootless(options)) and not _needs_rootless(stored):
+        return (
+            f"it is written for rootless podman (see its {key}=), and would run as root: give it User= or UserNS=auto,"
+            " or UserNS=host if root is meant"
+        )
+    return ""

@@ -38,7 +38,14 @@ from ...common.unit.option import UnitOption
 from ...common.unit.progress import DONE, ENDED, FAILED, Goal
 from ...common.unit.quadlet import dependencies, implied_by, references, service_of, triggered
 from ...common.unit.records import Unit
-from ...common.unit.resources import bundle, providers_first, providers_of, quadlet_warnings, usage_of
+from ...common.unit.resources import (
+    bundle,
+    find_quadlet_refusal,
+    providers_first,
+    providers_of,
+    quadlet_warnings,
+    usage_of,
+)
 from ...common.unit.written import UNIT_MAX, find_misspelling, parse_written
 from ...messages.errors import CtlError, UsageError
 from .names import can_be_created, listed, resolve, similar
@@ -260,7 +267,8 @@ def _plans(session: Session, arguments: list[str], level: str) -> list[ChangePla
             options = _content_for(session, files, templates)
             plan = ChangePlan(name, options, options, None)
         if plan.write is not None:
-            if why := next(filter(None, map(find_misspelling, plan.write)), ""):
+            refusal = find_quadlet_refusal(name, plan.write, plan.stored.options if plan.stored else ())
+            if why := next(filter(None, map(find_misspelling, plan.write)), refusal):
                 raise CtlError(f"Error creating units: {name}: {why}")
             _warn_of_requirements(name, plan.write)
         plans.append(plan)
@@ -339,8 +347,6 @@ def _store(session: Session, plan: ChangePlan) -> None:
         return
     session.client.put_unit(plan.name, "inactive", plan.write)
     out(f"Unit {plan.name} inactive")
-    if plan.stored is not None and plan.name.endswith((".network", ".volume")):
-        err(f"WARNING: a {plan.name.rpartition('.')[2]} that podman has already stays as it is: see docs/quadlets.md")
 
 
 def submit(session: Session, arguments: list[str]) -> int:
