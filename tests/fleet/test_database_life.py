@@ -4,6 +4,7 @@
 """Releases that change PostgreSQL's password or major version, on the cluster in memory."""
 
 import io
+import json
 import re
 import shlex
 import sys
@@ -339,6 +340,22 @@ def test_clients_wait_for_a_standby_copy_of_the_new_version(postgres, shop, monk
     monkeypatch.setattr(Worker, "send_snapshot", note_and_send)
     shop.ok("up", ACCEPT)
     assert seen[0] == {DB}
+
+
+def test_a_standby_copy_of_the_old_version_takes_no_failover(postgres, shop):
+    def read_standby():
+        rows = json.loads(shop.ok("volume", "ls", "--format=json"))
+        return json.dumps(next(row for row in rows if row["name"] == "shop_data"))
+
+    postgres.deploy(compose := page.COMPOSE.replace("1m", "1h"))
+    time.sleep(1)
+    postgres.write(page.edit(compose))
+    shop.cluster.failures = {(letter, "receive-snapshot", False): "has no room" for letter in "bc"}
+    shop.refused("up", ACCEPT)
+    assert "before its database's new major version" in read_standby()
+    shop.cluster.run(shop.cluster.machines[0].die())
+    time.sleep(60)
+    assert not any(DB in one.systemd.active for one in shop.cluster.machines[1:])
 
 
 @pytest.mark.parametrize(

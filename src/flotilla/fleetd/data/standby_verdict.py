@@ -84,6 +84,13 @@ def _get_error(own: Protected, records: ClusterRecords) -> str:
     return own.error or (here.error if here else "")
 
 
+def _predates_upgrade(copy: StoredSnapshot, records: ClusterRecords) -> bool:
+    """Whether a database has a later major version than a copy. A release that is under way rolls back to the copy."""
+    history = records.applications.get(copy.application)
+    ended = (one for one in history.releases if one.upgraded and one != history.lock_holder) if history else ()
+    return any(copy.time < one.ended and not copy.release.startswith(one.token) for one in ended)
+
+
 def _find_failure(own: Protected, copy: StoredSnapshot, users: Users, records: ClusterRecords) -> str:
     host = records.host_name(copy.machine)
     if records.is_vacated(copy.machine):
@@ -93,6 +100,8 @@ def _find_failure(own: Protected, copy: StoredSnapshot, users: Users, records: C
         return f"its standby machine {host} is drained, and {hint if all(others) else 'another one gets the copy'}"
     if copy.late:
         return f"its standby copy is of {time_text(copy.time)}, too old for a failover"
+    if _predates_upgrade(copy, records):
+        return "its standby copy is from before its database's new major version, which cannot open it"
     if copy.has_failed_check:
         return f"its standby machine {host} {copy.obstacle}"
     # a drain is only a doubt, and the target of a move has a part of the data, for which it would be refused
