@@ -17,6 +17,7 @@ import aiohttp
 import pytest
 from aiohttp.test_utils import unused_port
 from memory_etcd import MemoryEtcd, Server
+from world import unit
 
 from flotilla.common.config import ConfigError, Window, read
 from flotilla.etcd import Unreachable, op_delete, op_put
@@ -27,7 +28,7 @@ from flotilla.messages.volumes import MoveKind, MoveState, Volume
 from flotilla.runtime.state_files import StateFiles
 from flotilla.runtime.tasks import wait_at_most
 from flotilla.store.keys import Keys
-from flotilla.store.model import Machine, encode_record
+from flotilla.store.model import Assignment, Machine, encode_record
 
 SUNDAY = datetime.datetime(2026, 12, 20)
 
@@ -280,6 +281,28 @@ async def asking(rig: RebootRig, request: Awaitable[tuple[int, str]]) -> asyncio
     updates.asked.clear()
     await updates.asked.wait()
     return answer
+
+
+@pytest.mark.parametrize(
+    ("members", "fleet", "step"),
+    [
+        (3, {}, "lock"),
+        (3, {"Data": "shop_data", "Sticky": "true", "StandbySec": "60"}, "lock"),
+        (3, {"Data": "shop_data", "Sticky": "true"}, "rest"),
+        (3, {"MachineID": "a" * 32}, "rest"),
+        (2, {}, "rest"),
+    ],
+)
+async def test_without_a_window_a_system_that_updates_itself_reboots_only_if_nothing_stops(
+    rig: RebootRig, members: int, fleet: dict[str, str], step: str
+) -> None:
+    machine, assigned = rig.machines["a"], Assignment("db.service", unit("db.service", **fleet).options, "launched")
+    machine.window, machine.has_tied_units = None, lambda: reboot.is_tied(assigned)
+    machine.members.urls = [f"https://10.0.0.{number}:2379" for number in range(members)]
+    assert await rig.steps("a") == ["rest"], "a system with packages"
+    machine.updates = OsUpdates(machine.state_files, StateFiles(rig.folder / "lasting"))
+    await wait_at_most(0.05, machine.run())
+    assert (bool(rig.value(LOCK)), "set fleet_reboot_window" in "".join(rig.told)) == (step == "lock", step == "rest")
 
 
 @pytest.mark.usefixtures("as_zincati")

@@ -351,7 +351,7 @@ def _configuration(
         "public_ip": public_ip,
         "metadata": ",".join(sorted(f"{key}={value}" for key, value in settings.metadata.items())),
         "agent_ttl": settings.agent_ttl,
-        **os_updates.configuration(host, settings.reboot_window, len(servers)),
+        **os_updates.configuration(host, settings.reboot_window),
         **({"etcd_credentials": ETCD_CREDENTIALS} if with_users else {}),
         **({"notify_command": NOTIFY_COMMAND} if settings.notify_command else {}),
         **({"etcd_member": "true"} if settings.notify_command and is_member else {}),

@@ -64,7 +64,7 @@ def _configuration(settings: Fleet, host: Host, cluster: Cluster) -> dict[str, s
     servers = fleet.servers_of(host, cluster)
     return {
         **{key: getattr(settings, key) for key in same},
-        **os_updates.configuration(host, settings.reboot_window, len(servers)),
+        **os_updates.configuration(host, settings.reboot_window),
         "etcd_servers": json.dumps(servers),
         "public_ip": address(host, "etcd_address"),
         "state_directory": "/run/flotilla-member/",

@@ -12,8 +12,6 @@ from ...module_utils._common.reserved_ports import FLEET_LOCK_PORT
 from .distributions import FEDORA_COREOS, FLATCAR, SELF_UPDATING, self_updating
 from .hosts import Host
 
-#: Without a window of the user's, an update would never take effect. A machine reboots once in a window.
-ANY_TIME = "00:00-00:00"
 ZINCATI = "zincati.service"
 TIMESYNCD = "systemd-timesyncd"
 #: The packages that provide Debian's ``time-daemon``. apt would remove another one for systemd's.
@@ -51,13 +49,9 @@ def systems(host: Host) -> list[str]:
     return list(filter(None, [self_updating(host.facts.get("os", {}))]))
 
 
-def configuration(host: Host, window: str, etcd_members: int) -> dict[str, str]:
-    """Return fleetd's settings for reboots. A file without them stays as it is, and fleetd is not restarted.
-
-    With fewer than three members a reboot costs the quorum, so only the user can allow it.
-    """
+def configuration(host: Host, window: str) -> dict[str, str]:
+    """Return fleetd's settings for reboots. A file without them stays as it is, and fleetd is not restarted."""
     updates = {"self_updating": "true"} if systems(host) else {}
-    window = window or (ANY_TIME if updates and etcd_members >= 3 else "")
     return {"reboot_window": window, **updates} if window else updates
 
 

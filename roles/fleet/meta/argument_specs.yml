@@ -47,7 +47,7 @@ argument_specs:
       fleet_reboot_window:
         description: When a machine that needs a reboot may reboot automatically, one machine of the cluster at a time, such as
           C(Sun 02:00-04:00), in the machine's time zone. "" leaves reboots to you; on Flatcar and Fedora CoreOS it
-          means any time, if etcd has three members or more.
+          means any time, if no service has to stop and etcd has three members or more.
         type: str
         default: ""
       fleet_listen:

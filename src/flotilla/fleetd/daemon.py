@@ -63,7 +63,7 @@ from .maintenance import member
 from .maintenance.defragmentation import Defragmenter
 from .maintenance.health import HealthCheck, watch_replicas
 from .maintenance.os_updates import OsUpdates
-from .maintenance.reboot import Members, Rebooter
+from .maintenance.reboot import Members, Rebooter, is_tied
 from .maintenance.room import RoomCheck
 from .maintenance.shutdown_drain import ShutdownDrain
 from .maintenance.upgrade_turn import NoTurnError, give_turn, prepare
@@ -256,6 +256,7 @@ class Daemon:
         return self.etcd.as_user(user.name, user.password) if user.name else self.etcd
 
     def _rebooter(self, updates: OsUpdates | None) -> Rebooter:
+        assigned = self.agent.assignments
         return Rebooter(
             self.config.reboot_window,
             self.machine,
@@ -268,6 +269,7 @@ class Daemon:
             tell=lambda warnings: self.presence.tell_warnings(warnings, about="reboot"),
             before_drain=self.registry.volumes.switch_over,
             updates=updates,
+            has_tied_units=lambda: not assigned.known or any(map(is_tied, assigned.wanted.values())),
         )
 
     def _on_state(self, name: str, state: ActiveState) -> None:

@@ -25,7 +25,7 @@ from ...runtime.clock import now
 from ...runtime.state_files import StateFiles
 from ...runtime.tasks import wait_at_most
 from ...store.keys import Keys
-from ...store.model import Machine, RecordError, decode_machine, decode_volume
+from ...store.model import LAUNCHED, Assignment, Machine, RecordError, decode_machine, decode_volume
 from ..host.systemd import Systemd, SystemdError
 from .os_updates import OsUpdates
 
@@ -42,6 +42,8 @@ STEP_SECONDS = 2.0  # while it has the lock
 TOLD_AFTER = 900.0  # how long a reboot may be put off until people are told
 _WAITING = "reboot-waits"  # the state file with that warning
 REMEMBERED = 86400.0  # how long a machine that has gone keeps the others from rebooting
+#: Stands in for a window on a system that updates itself, where an update would else never take effect.
+ANY_TIME = Window(frozenset(range(7)), 0, 24 * 60)
 
 Step = Literal["rest", "wait", "lock", "drain", "reboot", "release"]
 
@@ -98,6 +100,13 @@ def next_step(seen: Situation) -> tuple[Step, str]:
     return ("wait", seen.problems[0]) if seen.problems else ("lock", "")
 
 
+def is_tied(unit: Assignment) -> bool:
+    """Whether a unit runs, and would be down while its machine reboots, as it cannot go to another one."""
+    needs = unit.needs
+    stays = needs.machine_id or (needs.sticky and not needs.standby)
+    return bool(stays) and unit.desired == LAUNCHED and not (unit.done or needs.is_global)
+
+
 def holder_name(who: str, machine: Machine) -> str:
     """What the lock says; the address is for people and may change with a reboot."""
     return f"{who}-{machine.ip}-{machine.id}"
@@ -151,6 +160,8 @@ class Rebooter:
     """Is given the machine's id."""
     updates: OsUpdates | None = None
     """On a system that updates itself."""
+    has_tied_units: Callable[[], bool] = lambda: False
+    """See :func:`is_tied`."""
     _said: tuple[Step, str] = "rest", ""
     _waits_since: float = 0.0
 
@@ -212,6 +223,11 @@ class Rebooter:
         await self._take(step, lock if seen.is_holder else None, drain if seen.drained_by_reboot else None)
         return step, reason
 
+    def _choose_window(self) -> Window | None:
+        """Only the user can allow a reboot that stops a service, or costs etcd its quorum."""
+        is_harmless = self.updates and len(self.members.urls) >= 3 and not self.has_tied_units()
+        return self.window or (ANY_TIME if is_harmless else None)
+
     def _is_requested(self) -> bool:
         return REQUEST.exists() or bool(self.updates and self.updates.is_requested)
 
@@ -220,7 +236,7 @@ class Rebooter:
         return Situation(
             requested=self._is_requested(),
             granted=bool(self.updates and self.updates.is_granted),
-            open_for=self.window.open_for(datetime.datetime.now()) if self.window else None,
+            open_for=window.open_for(datetime.datetime.now()) if (window := self._choose_window()) else None,
             up_for=now(),
             holder=holder,
             is_holder=is_name("fleetd", self.machine, holder),
@@ -285,7 +301,7 @@ class Rebooter:
                 self.tell((warning,))
         elif self.updates and self.updates.has_failed:
             self.tell(("Zincati does not reboot although it may: see 'journalctl -u zincati', then restart it",))
-        elif self.updates and not self.window and self._is_requested():
+        elif self.updates and not self._choose_window() and self._is_requested():
             self.tell(("an update of the system waits for a reboot: set fleet_reboot_window",))
         elif step != "rest" or not self._is_requested():
             self._waits_since = 0.0

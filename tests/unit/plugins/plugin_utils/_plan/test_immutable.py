@@ -60,7 +60,7 @@ def test_nothing_is_installed_or_written_below_usr(release: str, engine: str, ow
         for word in ("/usr/lib/flotilla", "/usr/local/bin/fleet", "/usr/bin/python", "/usr/bin/etcd")
         if word in texts
     ] == []
-    assert ("self_updating=true\n" in texts, "reboot_window" in texts) == (True, False)  # it is the only member
+    assert ("self_updating=true\n" in texts, "reboot_window" in texts) == (True, False)
     assert {"locksmithd.service", "zincati.service"} & {one["name"] for one in services} == {own}
 
 
@@ -77,13 +77,6 @@ def test_nothing_is_installed_or_written_below_usr(release: str, engine: str, ow
 def test_what_cannot_work_is_refused(release: str, more: t.Any, variables: t.Any, words: str) -> None:
     (problem,) = planned(release, more, **variables).problems
     assert words in problem
-
-
-def test_a_member_of_three_reboots_at_any_time() -> None:
-    services = (
-        planned(FLATCAR, fleet_etcd_servers=[f"https://10.0.0.{n}:2379" for n in "123"]).hosts["core-01"].services
-    )
-    assert any("reboot_window=00:00-00:00" in file["content"] for one in services for file in one.get("files", ()))
 
 
 def test_an_etcd_of_a_package_is_not_replaced_by_the_bundles() -> None:
