@@ -8,12 +8,16 @@
 from __future__ import annotations
 
 import dataclasses
+import os
 import typing as t
 
 from ansible.errors import AnsibleError, AnsiblePromptInterrupt
 from ansible.parsing import vault
 from ansible.template import Templar, trust_as_template
 from ansible.utils.display import Display
+
+#: For the second prompt. A program that answers only the first one would wait for ever.
+_PROMPT_SECONDS = 600
 
 
 @dataclasses.dataclass(frozen=True)
@@ -45,14 +49,18 @@ def list_passwords() -> list[Password]:
 
 def confirm(password: Password) -> None:
     """Ask for a typed password again, as ansible-playbook asks only once. Raises AnsibleError if the two differ."""
+    if "AWX_ISOLATED_DATA_DIR" in os.environ:  # ansible-runner has a terminal, and answers only prompts that it knows
+        return
+    prompt = "To encrypt the cluster's secrets, repeat the Vault password: "
     try:
-        again = Display().prompt_until("To encrypt the cluster's secrets, repeat the Vault password: ", private=True)
+        again = Display().prompt_until(prompt, private=True, seconds=_PROMPT_SECONDS)
     except AnsiblePromptInterrupt:
         raise
     except AnsibleError:  # there is no terminal, so a program has given the password
         return
     if again.strip() != password.secret:
-        raise AnsibleError("the two vault passwords differ, so nothing was encrypted: run the command again")
+        problem = "the two vault passwords differ" if again else "the vault password was not repeated"
+        raise AnsibleError(f"{problem}, so nothing was encrypted: run the command again, or use --vault-password-file")
 
 
 def _evaluate(expression: str, **variables: str) -> t.Any:

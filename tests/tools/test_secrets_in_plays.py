@@ -4,8 +4,12 @@
 """What depends on ansible-core itself: a play encrypts with its vault password, hides results and shows failures."""
 
 import json
+import os
+import select
 import subprocess
+import time
 
+import pytest
 from support.commands import ANSIBLE_PLAYBOOK, ROOT
 
 CANARY = "kanarienvogel-271828"
@@ -36,3 +40,42 @@ def test_a_play_encrypts_secrets_and_prints_none_but_says_why_it_fails(tmp_path)
     assert "give one or more of here" in done.stdout, done.stdout + done.stderr
     assert CANARY not in done.stdout + done.stderr
     assert root.read_text().startswith("$ANSIBLE_VAULT;1.2;AES256;team\n")
+
+
+@pytest.mark.parametrize(
+    ("again", "environment", "is_encrypted"),
+    [("sesame", {}, True), ("sesam", {}, False), ("", {"AWX_ISOLATED_DATA_DIR": "/nonexistent"}, True)],
+    ids=["same", "typo", "ansible-runner"],
+)
+def test_a_person_at_a_terminal_repeats_a_new_password(tmp_path, again, environment, is_encrypted):
+    (root := tmp_path / "pki/etcd-users/root").parent.mkdir(parents=True)
+    root.write_text("password\n")
+    variables = {"pki_directory": str(tmp_path / "pki")}
+    play = {"hosts": "all", "gather_facts": False, "vars": variables, "tasks": [TASKS[0], TASKS[3]]}
+    (tmp_path / "play.yml").write_text(json.dumps([play]))
+    (tmp_path / "hosts").write_text("[etcd]\nhere ansible_connection=local\n[machines]\nhere\n")
+    command = [
+        "setsid",
+        "--ctty",
+        *ANSIBLE_PLAYBOOK,
+        "-i",
+        tmp_path / "hosts",
+        "--ask-vault-pass",
+        tmp_path / "play.yml",
+    ]
+    (ours, theirs), shown, deadline = os.openpty(), b"", time.monotonic() + 60
+    answers = {b"Vault password: ": "sesame", **({b"repeat the Vault password: ": again} if again else {})}
+    terminal = dict.fromkeys(("stdin", "stdout", "stderr"), theirs)
+    with subprocess.Popen(command, cwd=ROOT, env=os.environ | environment, **terminal) as child:
+        while (is_readable := select.select([ours], [], [], 0.5)[0]) or child.poll() is None:
+            if is_readable:
+                shown += os.read(ours, 65536)
+            elif prompt := next((one for one in answers if one in shown), None):
+                os.write(ours, f"{answers.pop(prompt)}\n".encode())
+            elif time.monotonic() > deadline:
+                child.kill()
+    os.close(ours)
+    os.close(theirs)
+    outcome = (child.returncode == 0, root.read_text().startswith("$ANSIBLE_VAULT"), b"passwords differ" not in shown)
+    assert (outcome, answers) == ((is_encrypted,) * 3, {}), shown.decode()
+    assert b"sesam" not in shown
