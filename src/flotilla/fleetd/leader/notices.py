@@ -254,8 +254,7 @@ def list_double_holders(records: ClusterRecords) -> Iterator[Notice]:
         if len(names) > 1:
             text = (
                 f"{len(names)} machines have the floating address {address} at once ({', '.join(sorted(names)[:5])}):"
-                f" let VRRP pass between them, as with 'ufw allow to {VRRP_GROUP}' or"
-                " 'firewall-cmd --add-protocol=vrrp'"
+                f" let VRRP pass between them (IP protocol 112, to {VRRP_GROUP}) in your nftables and your network"
             )
             yield Notice("machine", f"floating {address}", text, lasts=SOON, public=True)
 
