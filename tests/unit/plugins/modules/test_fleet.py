@@ -660,6 +660,24 @@ def test_a_misspelt_requirement_is_refused_unless_the_unit_is_stored_so(run_modu
     assert (bool(result.get("failed")), "would be ignored" in result.get("msg", "")) == (is_new, is_new)
 
 
+@pytest.mark.parametrize(
+    ("name", "stored", "text", "why"),
+    [
+        ("a.network", "[Network]\nLabel=a=b\n", "[Network]\nInternal=true\n", "podman never changes a network"),
+        ("a.network", "[Network]\nLabel=a=b\n", "[Network]\nInternal=true\nNetworkName=b\n", ""),
+        ("a.container", "[Container]\nImage=a\n", "[Container]\nImage=a\nSecret=own\n", "has no secret own"),
+        ("a.container", "[Container]\nImage=a\n", "[Container]\nImage=a\nVolume=%h/a:/a\n", "rootless podman"),
+        ("a.container", "[Container]\nImage=a\nSecret=own\n", "[Container]\nImage=b\nSecret=own\n", ""),
+    ],
+)
+def test_a_quadlet_that_would_not_do_what_it_says_is_refused(run_module, api, name, stored, text, why):
+    server = api(get(name, unit(name, stored, "inactive")))
+    result = run_module(
+        "fleet_unit", endpoint=server.url, name=name, content=text, state="inactive", _ansible_check_mode=True
+    )
+    assert (bool(result.get("failed")), why in result.get("msg", "")) == (bool(why), True), result
+
+
 def test_info_of_named_units_leaves_out_those_that_are_not_there(run_module, api):
     server = api(
         get("a.service", placed("a.service", "launched", "launched")),
