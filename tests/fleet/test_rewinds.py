@@ -37,11 +37,12 @@ def make_aside(moment):
     return make_copy(format_aside_label(moment))
 
 
-def choose_after(monkeypatch, restores, lost=(DATA,)):
+def choose_after(monkeypatch, restores, lost=(DATA,), databases=(DATA,)):
     """Restore the database at 2000, 3000 and so on, each 10 s after that was begun, and then lose volumes."""
     records = ClusterRecords(Keys("/f/"))
     monkeypatch.setattr(records, "is_gone", lambda _machine: False)
-    record = Protection("shop", backup=NEWEST, windows={BACKUP: (RecoveryWindow(500, 0, (DATA.name,), 7),)})
+    window = RecoveryWindow(500, 0, tuple(one.name for one in databases), 7)
+    record = Protection("shop", backup=NEWEST, windows={BACKUP: (window,)})
     records.volumes[DATA.key] = DATA
     for index, copy in enumerate(restores):
         origin, moment, source = (VOLUME, 0, copy) if isinstance(copy, Volume) else (*copy, DATA)
@@ -75,3 +76,14 @@ def test_the_log_ends_where_the_restored_data_have_left_it(monkeypatch, restores
 @pytest.mark.parametrize(("moment", "until"), [(1500, 1500), (700, NEWEST.time)])
 def test_a_database_that_went_back_alone_takes_no_other_volume_with_it(monkeypatch, moment, until):
     assert choose_after(monkeypatch, [(LOG, moment)], lost=(DATA, FILES)) == until
+
+
+def test_a_database_that_went_back_alone_takes_no_commit_of_another_one(monkeypatch):
+    assert choose_after(monkeypatch, [(LOG, 1500)], lost=(DATA, FILES), databases=(DATA, FILES)) == 0
+
+
+def test_a_sound_database_that_gets_the_standbys_log_has_not_gone_back():
+    """Another volume is lost, or its machine has returned since the plan was made."""
+    records, restored = ClusterRecords(Keys("/f/")), RestoredVolume(DATA, SavedVolume(DATA.name, "a"), "a")
+    plan = RestorePlan(STANDBY, "shop", (restored,), 1500, with_log=True)
+    assert note_restore(records, Protection("shop", backup=NEWEST), plan, 2000).rewound == {}

@@ -29,9 +29,11 @@ def choose_time(records: ClusterRecords, application: str, listing: BackupList) 
     times = [(one.name, record.rewound.get(one.id, 0)) for one in lost]
     if times and all(moment for _name, moment in times):
         return max(*(moment for _name, moment in times), backups[0].time)
-    # a database that went back alone gets less of the log, and the other volumes keep their newest backup
+    # Databases that went back get less of the log, and the other volumes keep their newest backup. The log has one end
+    # for all, and no database may lose commits for the sake of another.
     databases = {name for window in record.windows.get(BACKUP, ()) for name in window.volumes}
-    return min((max(moment, record.backup.time) for name, moment in times if moment and name in databases), default=0)
+    ends = [moment for name, moment in times if name in databases]
+    return max(*ends, record.backup.time) if ends and all(ends) else 0
 
 
 def _date_data(records: ClusterRecords, plan: RestorePlan, restored: RestoredVolume) -> tuple[float, bool]:
@@ -67,8 +69,8 @@ def note_restore(records: ClusterRecords, record: Protection, plan: RestorePlan,
     rewound, rewinds = dict(record.rewound), dict(record.rewinds)
     for restored in (one for one in plan.volumes if one.volume.id and record.backup):
         key, old = restored.volume.id, records.volumes.get((restored.replaces, restored.volume.name))
-        if plan.origin == STANDBY and old and is_lost(old, records):  # it continues them, and undoes nothing
-            continue
+        if plan.with_log or (plan.origin == STANDBY and old and is_lost(old, records)):
+            continue  # the copy continues the data, and undoes nothing
         rewound[key] = _trace(record, key, *_date_data(records, plan, restored))
         rewinds[key] = (*rewinds.get(key, ()), Rewind(now, rewound[key]))
     return replace(
