@@ -11,6 +11,9 @@ from fakes import FakeSystemd
 from shop import Shop
 from support.wait import wait
 
+from flotilla.etcd import op_put
+from flotilla.fleetd.maintenance.reboot import OWN_DRAIN
+
 APART = f"""
 name: shop
 services:
@@ -82,3 +85,21 @@ def test_a_service_with_limited_runs_follows_its_database_to_another_machine(
         shop.ok("volume", "move", "shop_data", "core-b")
     wait("both starts", 120, lambda: len(done) >= 2, pause=1)
     assert done == order
+
+
+def test_a_drain_ends_although_the_database_of_a_running_service_is_down(shop: Shop) -> None:
+    """That database may be waiting for the very end of the drain, as in a reboot."""
+    file = "name: shop\nservices:\n  db: {image: db}\n"
+    file += '  worker: {image: worker, depends_on: [db], expose: ["80"], restart: "on-failure:3"}\n'
+    (shop.folder / "compose.yaml").write_text(f"{file}x-flotilla:\n  db: {{constraints: {{machine_id: {'a' * 32}}}}}\n")
+    shop.ok("up")
+    cluster = shop.cluster
+
+    def drain(machine: Any, unit: str) -> None:
+        cluster.run(machine.etcd.txn([], [op_put(machine.keys.drain(machine.id), OWN_DRAIN)]))
+        wait(f"the stop of {unit}", 60, lambda: unit not in machine.systemd.active, pause=1)
+
+    drain(cluster.machines[0], DB)
+    (machine,) = wait("its machine", 60, lambda: [one for one in cluster.machines[1:] if WORKER in one.systemd.active])
+    drain(machine, WORKER)
+    assert any(WORKER in one.systemd.active for one in cluster.machines)

@@ -122,7 +122,9 @@ class Planner(Placement):
             no_image = host.no_image(unit.needs) if (host := self.hosts.get(machine_id)) else images_of(unit.needs)
             if old is None and (no_image or self._is_incomplete(unit) or self._is_in_the_way(unit, machine_id)):
                 continue
-            if old is None and host and not copy.done and (service := find_awaited_service(self.given, unit)):
+            service = find_awaited_service(self.given, unit) if old is None and host and not copy.done else ""
+            # one that still runs would hold up the drain, for whose end that service may be waiting
+            if service and not self._runs_until_started(unit.name):
                 self.reasons[unit.name] = f"waits until {service} is up"
                 continue
             if old is not None and old.options != copy.options and (no_image or not self._may_change(unit)):
