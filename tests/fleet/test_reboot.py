@@ -305,6 +305,22 @@ async def test_without_a_window_a_system_that_updates_itself_reboots_only_if_not
     assert (bool(rig.value(LOCK)), "set fleet_reboot_window" in "".join(rig.told)) == (step == "lock", step == "rest")
 
 
+async def test_the_notice_that_asks_for_a_window_ends_with_its_cause(rig: RebootRig) -> None:
+    machine = rig.machines["a"]
+    machine.window, machine.updates = None, OsUpdates(machine.state_files, StateFiles(rig.folder / "lasting"))
+    machine.members.urls, rig.ill = [f"https://10.0.0.{number}:2379" for number in range(3)], True
+
+    async def read_notice(is_tied: bool) -> str:
+        machine.has_tied_units = lambda: is_tied
+        await wait_at_most(0.05, machine.run())
+        return "".join(rig.told)
+
+    assert "set fleet_reboot_window" in await read_notice(is_tied=True)
+    assert await read_notice(is_tied=False) == ""
+    machine.state_files.keep("reboot-waits", {"warning": "from before a restart"})
+    assert await read_notice(is_tied=False) == "from before a restart"
+
+
 @pytest.mark.usefixtures("as_zincati")
 async def test_zincati_may_reboot_a_drained_machine_of_a_healthy_cluster(rig: RebootRig) -> None:
     async with zincati(rig) as ask:

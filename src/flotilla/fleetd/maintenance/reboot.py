@@ -164,11 +164,12 @@ class Rebooter:
     """See :func:`is_tied`."""
     _said: tuple[Step, str] = "rest", ""
     _waits_since: float = 0.0
+    _asks_for_window: bool = False
 
     async def run(self) -> None:
         step: Step = "wait"
         # a warning that is absent after a restart would be sent as over
-        if self.window and (warning := self.state_files.read(_WAITING).get("warning")):
+        if (self.window or self.updates) and (warning := self.state_files.read(_WAITING).get("warning")):
             self.tell((warning,))
         while self.window or self.updates or step != "rest":
             step = "wait"
@@ -293,6 +294,10 @@ class Rebooter:
         if (step, reason) != self._said and step != "rest":
             log.info("reboot of this machine: %s%s", step, reason and f", as {reason}")
         self._said = step, reason
+        lacks_window = bool(self.updates and not self._choose_window() and self._is_requested())
+        if self._asks_for_window and not lacks_window:  # the reboot may still be a day away
+            self.tell(())
+        self._asks_for_window = lacks_window
         if step == "wait":
             self._waits_since = self._waits_since or now()
             if now() - self._waits_since >= TOLD_AFTER:
@@ -301,7 +306,7 @@ class Rebooter:
                 self.tell((warning,))
         elif self.updates and self.updates.has_failed:
             self.tell(("Zincati does not reboot although it may: see 'journalctl -u zincati', then restart it",))
-        elif self.updates and not self._choose_window() and self._is_requested():
+        elif lacks_window:
             self.tell(("an update of the system waits for a reboot: set fleet_reboot_window",))
         elif step != "rest" or not self._is_requested():
             self._waits_since = 0.0
