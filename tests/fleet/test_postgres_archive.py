@@ -8,6 +8,7 @@ import signal
 import subprocess
 import time
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 from support.restic_repository import create_repository
@@ -266,3 +267,19 @@ def test_pieces_go_with_their_last_backup():
     gone = [make_piece(0, 10), make_piece(10, 15), make_piece(10, 9 * day, log=6)]
     kept = [make_piece(10, 20), make_piece(20, 9 * day)]
     assert log_archive.choose_expired([*gone, *kept], [make_backup(day + 12), make_backup(5 * day)]) == gone
+
+
+def test_a_log_is_read_anew_if_its_pieces_are_removed_meanwhile(tmp_path, monkeypatch):
+    """The hourly removal of superseded pieces would else fail a sound backup's verification, or its restore."""
+    listings, fetched = iter([make_piece(10, 20), make_piece(10, 50)]), []
+
+    def fetch(_logs, pieces, *_rest):
+        fetched.append(pieces[-1].until)
+        if pieces[-1].until == 20:
+            raise CtlError("no matching ID found")
+
+    logs = SimpleNamespace(read=lambda: SimpleNamespace(pieces=[next(listings)]))
+    monkeypatch.setattr(log_archive, "open_logs", lambda _backups: logs)
+    monkeypatch.setattr(log_archive, "_fetch", fetch)
+    log_archive.roll_forward(None, RestorePlan(BACKUP, SHOP, log=7, until=19), {VOLUME: tmp_path})
+    assert fetched == [20, 50]

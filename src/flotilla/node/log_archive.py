@@ -192,11 +192,16 @@ def _fetch(logs: Repository, pieces: Sequence[LogPiece], volume: str, top: Path,
         recovery_windows.add_commits(log, newest.origin, data, second)
 
 
-def roll_forward(repository: Repository, plan: RestorePlan, folders: Mapping[str, Path]) -> None:
+def roll_forward(
+    repository: Repository, plan: RestorePlan, folders: Mapping[str, Path], readings: int = recovery_windows.READINGS
+) -> None:
     """Give the restored volumes of a backup the commits until a plan's second.
+
+    It takes no lock, so a piece may be superseded and removed meanwhile. Then it reads the rest anew.
 
     :param folders: by the volumes' names in the backup
     """
+    left = dict(folders)
     try:
         logs = open_logs(repository)
         own = [one for one in list_current(logs.read().pieces) if one.log == plan.log]
@@ -204,5 +209,8 @@ def roll_forward(repository: Repository, plan: RestorePlan, folders: Mapping[str
             raise CtlError("its log does not reach that time")
         for volume in sorted(own[count].extents.keys() & folders.keys()):
             _fetch(logs, own[: count + 1], volume, folders[volume], plan.until)
+            del left[volume]
     except (CtlError, FileNotFoundError) as error:
-        raise CtlError(f"cannot read {plan.title} ({error}): {WITHOUT_LOG}") from None
+        if readings == 1:
+            raise CtlError(f"cannot read {plan.title} ({error}): {WITHOUT_LOG}") from None
+        roll_forward(repository, plan, left, readings - 1)
