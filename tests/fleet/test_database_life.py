@@ -11,6 +11,7 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 from release_cluster import SECONDS
@@ -18,12 +19,14 @@ from support import database_page as page
 from support.wait import wait
 
 from flotilla.etcd import Unreachable
+from flotilla.fleetd.data.standby_verdict import _predates_upgrade
 from flotilla.fleetd.data.work import Worker
 from flotilla.fleetd.releases.database_steps import DatabaseSteps
 from flotilla.messages import data_calls
 from flotilla.messages import database_calls as calls
 from flotilla.messages.machine_requests import Image
-from flotilla.messages.volumes import Marker, Volume, format_aside_label
+from flotilla.messages.releases import DEPLOYED, ROLLED_BACK, Application, ReleaseStatus
+from flotilla.messages.volumes import Marker, StoredSnapshot, Volume, format_aside_label
 
 DB, WEB, MIGRATE = "shop-db@1.service", "shop-web@1.service", "shop-migrate.service"
 ACCEPT = "--accept-loss=version:db:17"
@@ -340,6 +343,18 @@ def test_clients_wait_for_a_standby_copy_of_the_new_version(postgres, shop, monk
     monkeypatch.setattr(Worker, "send_snapshot", note_and_send)
     shop.ok("up", ACCEPT)
     assert seen[0] == {DB}
+
+
+@pytest.mark.parametrize(("token", "is_old"), [("before", True), ("", True), ("upgrade+1", False), ("undone", False)])
+def test_a_copy_from_while_an_upgrade_is_watched_has_the_new_version(token, is_old):
+    """A release that is rolled back meanwhile gives the copy its token."""
+    releases = (
+        ReleaseStatus(1, token="before", state=DEPLOYED, ended=10),
+        ReleaseStatus(2, token="upgrade", state=DEPLOYED, ended=90, upgraded=(DB,)),
+        ReleaseStatus(3, token="undone", state=ROLLED_BACK, ended=40),
+    )
+    records = SimpleNamespace(applications={"shop": Application("shop", releases=releases)})
+    assert _predates_upgrade(StoredSnapshot("shop", "b", time=50, release=token), records) == is_old
 
 
 def test_a_standby_copy_of_the_old_version_takes_no_failover(postgres, shop):

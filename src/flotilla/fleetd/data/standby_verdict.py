@@ -86,9 +86,11 @@ def _get_error(own: Protected, records: ClusterRecords) -> str:
 
 def _predates_upgrade(copy: StoredSnapshot, records: ClusterRecords) -> bool:
     """Whether a database has a later major version than a copy. A release that is under way rolls back to the copy."""
-    history = records.applications.get(copy.application)
-    ended = (one for one in history.releases if one.upgraded and one != history.lock_holder) if history else ()
-    return any(copy.time < one.ended and not copy.release.startswith(one.token) for one in ended)
+    if (history := records.applications.get(copy.application)) is None:
+        return False
+    number = next((one.number for one in history.releases if one.token == copy.release.partition("+")[0]), 0)
+    ended = (one for one in history.releases if one.upgraded and one != history.lock_holder)
+    return any(copy.time < one.ended and number < one.number for one in ended)
 
 
 def _find_failure(own: Protected, copy: StoredSnapshot, users: Users, records: ClusterRecords) -> str:
