@@ -90,6 +90,12 @@ class ProjectPaths:
         for lost, example in self._project.trees[key].losses.items():
             hint = "if a program needs them, have its image or its command make them"
             self._report.warn(place, f"{source} is copied without {lost}, as of {example}: {hint}")
+        own = [one.path for one in self._binds if one.service == self._service]
+        for held in self._project.trees[key].held_back:
+            if os.path.basename(held) == ".git" and not any(covers(held, one) for one in own):
+                sentence = f"{source} is copied without {os.path.relpath(held, path)}, which may hold cluster keys"
+                hint = "if a program reads its version there, give it a variable, or mount that file by its own name"
+                self._report.warn(place, f"{sentence}: {hint}")
         return self._project.trees[key]
 
     def _name_volume(self, bind: _Bind) -> str:
@@ -122,7 +128,9 @@ class ProjectPaths:
         inner = [
             one for one in self._binds if _brings(path, one.path) and self._list_writable_above(one.path)[:1] == [one]
         ]
-        tree = self._read(source, self._place, [one.path for one in inner])
+        # an engine cannot make a mount point in a read-only copy
+        named = [one.path for one in self._binds if covers(path, one.path) and not _brings(path, one.path)]
+        tree = self._read(source, self._place, [*(one.path for one in inner), *named])
         if tree.error:
             self._refuse_copy(source, tree, self._place)
         files = ProjectFiles(source, target=target, file=tree.file)

@@ -27,6 +27,7 @@ class Tree:
     :ivar entries: none if the path is missing, or if there is an ``error``
     :ivar error: why it cannot be copied to machines
     :ivar losses: what a copy lacks, each with the first path that it applies to
+    :ivar held_back: the absolute paths that it lacks because they may hold a cluster's keys or passwords
     :ivar size: bytes of all contents
     :ivar inodes: device and number of each of its files that has several names
     """
@@ -35,6 +36,7 @@ class Tree:
     file: str = ""
     error: str = ""
     losses: dict[str, str] = field(default_factory=dict)
+    held_back: list[str] = field(default_factory=list)
     size: int = 0
     inodes: set[tuple[int, int]] = field(default_factory=set, compare=False)
 
@@ -106,15 +108,18 @@ def _add(tree: Tree, path: str, name: str, hidden: Collection[str], checkouts: C
     entry = Entry(name, kind, found.st_mode & MODE_BITS, found.st_uid, found.st_gid, text)
     tree.entries.append(checkouts.translate(entry))
     for inner in sorted(os.listdir(path)) if kind == FOLDER and path not in hidden else ():
-        if not is_held_back(os.path.join(path, inner)):
-            _add(tree, os.path.join(path, inner), os.path.join(name, inner), hidden, checkouts)
+        if is_held_back(below := os.path.join(path, inner)):
+            tree.held_back.append(below)
+        else:
+            _add(tree, below, os.path.join(name, inner), hidden, checkouts)
 
 
-def _add_mount_points(tree: Tree, names: Collection[str]) -> None:
-    """Add a folder for each of these paths that the tree lacks, and for those above it."""
-    known = {one.path for one in tree.entries}
+def _add_mount_points(tree: Tree, top: str, paths: Collection[str]) -> None:
+    """Add an empty folder or file for each of these paths that the tree of ``top`` lacks, and for those above it."""
+    known, names = {one.path for one in tree.entries}, [os.path.relpath(one, top) for one in paths]
     wanted = {"/".join(name.split("/")[:end]) for name in names for end in range(name.count("/") + 2)}
-    tree.entries += [Entry(name, FOLDER, NEW_FOLDER.mode) for name in sorted(wanted - known)]
+    for name in sorted(wanted - known):
+        tree.entries.append(Entry(name, FILE if os.path.isfile(os.path.join(top, name)) else FOLDER, NEW_FOLDER.mode))
 
 
 def read_tree(path: str, hidden: Collection[str] = (), checkouts: Checkouts | None = None) -> Tree:
@@ -135,5 +140,5 @@ def read_tree(path: str, hidden: Collection[str] = (), checkouts: Checkouts | No
             return Tree(file=tree.file, error=f"{error.filename}: {error.strerror}")
     except ValueError as error:
         return Tree(file=tree.file, error=str(error))
-    _add_mount_points(tree, [os.path.relpath(one, path) for one in hidden])
+    _add_mount_points(tree, path, hidden)
     return tree

@@ -19,7 +19,7 @@ from flotilla.plan.release import plan_rollback, plan_scale
 from flotilla.plan.validation import validate
 from flotilla.spec.container import ContainerConfig, Mount
 from flotilla.spec.deployment import Deployment
-from flotilla.spec.project_files import FOLDER, LINK, Entry, ProjectFiles, encode_content, find_tree_error, pack
+from flotilla.spec.project_files import FILE, FOLDER, LINK, Entry, ProjectFiles, encode_content, find_tree_error, pack
 from flotilla.spec.service import Service
 
 TOP = Entry("", FOLDER)
@@ -133,6 +133,22 @@ def test_a_mounted_project_has_no_inventory_and_no_repository_with_a_clusters_ke
     assert plan(files, web).read_project_files("shop-web").keys() ^ whole == {f"/app/{name}" for name in secret}
     named = plan(files, {"web": [".:/app", "./.git:/repository:ro"]}).read_project_files("shop-web")
     assert {name for name in named if name.endswith("HEAD") and "/lib/" not in name} == {"/repository/HEAD"}
+
+
+def test_a_missing_repository_is_told_and_can_be_mounted_in_its_place(files: Files) -> None:
+    for name in (".git/HEAD", ".git/config", ".pki/flotilla/etcd-client-ca.crt"):
+        (files.folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (files.folder / name).write_text("a")
+    for mount in (".:/app", ".:/app:ro"):
+        (warning,) = plan(files, {"web": [mount]}).warnings
+        assert ("without .git, " in warning, "by its own name" in warning) == (True, True)
+    # an engine cannot make a mount point in a read-only copy
+    for name, points in ((".git", {"/app/.git"}), (".git/HEAD", {"/app/.git", "/app/.git/HEAD"})):
+        planned = plan(files, {"web": [".:/app:ro", f"./{name}:/version:ro"]})
+        found = {path: one[0] for path, one in planned.read_project_files("shop-web").items() if "/app/.git" in path}
+        assert (found.keys(), any(found.values()), planned.errors, planned.warnings) == (points, False, [], [])
+    tree = trees.read_tree(str(files.folder), [str(files.folder / ".git/HEAD")])
+    assert [one.kind for one in tree.entries if one.path.startswith(".git")] == [FOLDER, FILE]
 
 
 def test_an_edit_of_a_large_folder_changes_few_pieces() -> None:
