@@ -43,7 +43,7 @@
 
 - name: Restore units, releases and secrets
   ansible.builtin.import_playbook: etcd_restore.yml
-  when: __recovery.sha256 not in __recovered.data.values()
+  when: __recovered.data.get('/flotilla/recovered') != __recovery.sha256
   vars:
     __machines_are_new: true
 
@@ -92,9 +92,15 @@
             argv: "{{ [__flotilla_look.host.folders.commands ~ '/flotilla', 'access', 'rm'] + __names }}"
           changed_when: true
 
-        - name: Name them
+        - name: Say how to make them anew
           ansible.builtin.debug:
-            msg: The access keys {{ __names | join(', ') }} have ended. Make those that you need anew with 'flotilla access add'.
+            msg: >-
+              The access key {{ item.name }} has ended, as it may have been removed after the snapshot. If its holder is to keep access,
+              give them a new one: flotilla access add {{ item.name }} --role {{ item.role }}
+              --app={{ item.applications | join(' --app=') }} >{{ item.name }}.key
+          loop: "{{ (__access.stdout | from_json)['keys'] if not ansible_check_mode else [] }}"
+          loop_control:
+            label: "{{ item.name }}"
 
 - name: Keep a second run from ending new access keys
   hosts: "{{ etcd_group | default('etcd') }}"

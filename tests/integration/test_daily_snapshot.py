@@ -179,6 +179,7 @@ def test_a_restore_names_what_would_stop_or_go_back_before_it_changes_anything(e
 def test_a_recovery_that_has_failed_at_its_end_restores_a_snapshot_only_once(etcd, tmp_path):
     """Only the playbook itself is real: what it imports notes that it has run, and the restore of volumes fails."""
     books, commands, runs = tmp_path / "playbooks", tmp_path / "bin", tmp_path / "restores"
+    calls = tmp_path / "calls"
     shutil.copytree(ROOT / "playbooks", books)
     known = {
         "__flotilla_look": {"host": {"folders": {"commands": str(commands)}}},
@@ -188,7 +189,8 @@ def test_a_recovery_that_has_failed_at_its_end_restores_a_snapshot_only_once(etc
         (books / f"{name}.yml").write_text(json.dumps([{"hosts": "etcd", "gather_facts": False, "tasks": [task]}]))
     (books / "tasks/await_machine.yml").write_text("[]")
     commands.mkdir()
-    (commands / "flotilla").write_text("""#!/bin/sh\ntest $1 = access && echo '{"keys": [{"name": "ci"}]}'""")
+    keys = json.dumps({"keys": [{"name": "ci", "role": "deploy", "applications": ["shop", "pr-*"]}]})
+    (commands / "flotilla").write_text(f"#!/bin/sh\necho $* >>{calls}; test $1 = access && echo '{keys}'")
     (commands / "flotilla").chmod(0o755)
     snapshot = tmp_path / "snapshot"
     given = {"etcd_restore_snapshot": str(snapshot), "etcd_confirm": "flotilla"}
@@ -197,8 +199,9 @@ def test_a_recovery_that_has_failed_at_its_end_restores_a_snapshot_only_once(etc
         code, said = play(
             books / "disaster_recovery.yml", tmp_path, pki_secrets={"etcd-users/files": "k" * 40}, **given
         )
-        assert (code, "The access keys ci have ended" in said) == (2, is_new), said
-        assert runs.read_text().count("\n") == restores
+        advice = "flotilla access add ci --role deploy --app=shop --app=pr-* >ci.key"
+        assert (code, advice in said) == (2, is_new), said
+        assert runs.read_text().count("\n") == calls.read_text().count("access rm ci\n") == restores
 
 
 @pytest.mark.parametrize(("holder", "held"), [("defragmentation-a", "etcd-playbook"), ("fleetd-a", "fleetd-a")])
