@@ -18,6 +18,7 @@ from typing import Any
 from unittest import mock
 
 from ansible.parsing.dataloader import DataLoader
+from ansible.plugins.loader import init_plugin_loader
 from ansible.template import Templar
 from compose.images import IMAGES
 
@@ -153,6 +154,7 @@ def record(source: Path) -> str:
 
 
 if __name__ == "__main__":
+    init_plugin_loader([str(ROOT / ".collections")])  # examples use the collection's lookups
     recorded = {name: record(source) for name, source in sources().items()}
     for old in FOLDER.glob("*.txt"):
         old.unlink()
