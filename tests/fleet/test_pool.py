@@ -38,6 +38,7 @@ PROGRAMS = {
         "subvolume delete") rm -r "$4" ;;
         "send path") cat "$MACHINE/stream" ;;
         "receive -e") cat >"$MACHINE/arrived" ;;
+        "--dump ") cat "$MACHINE/dump" ;;
         "get -ts") echo ro=true ;; esac""",
     "docker": """for name; do :; done; folder=$MACHINE/volumes/$name
         case "$1 $2" in
@@ -106,6 +107,17 @@ def test_the_machine_that_a_volume_has_left_takes_it_back_from_its_last_copy() -
     volume.remove()
     snapshot_tasks.promote(PromoteSnapshot("shop", "failover", {"shop_data": 3}, snapshot="1-a"))
     assert (Storage("shop_data").folder / "rows").read_text() == "1 2"
+
+
+@pytest.mark.parametrize(
+    ("source", "command", "parent"), [("here", "clone", "1-a"), ("there", "chmod", "1-a"), ("there", "clone", "")]
+)
+def test_a_copy_back_to_the_maker_of_its_parent_is_whole_if_files_share_blocks(tmp_path, source, command, parent):
+    """Debian 12's btrfs would answer "clone: did not find source subvol" to this copy, and to each later one."""
+    pool.snapshot_path("shop", "1-a").mkdir()
+    pool.Snapshot(StoredSnapshot("shop", "", "1-a", source=source), {}).write()
+    (tmp_path / "dump").write_text(f"{command}           ./s2/g           offset=0 len=1048576 from=./s2/f\n")
+    assert snapshot_tasks._choose_parent(StoredSnapshot("shop", "", "2-b", source="here"), {"1-a"}) == parent
 
 
 def test_a_copy_passes_a_failed_tunnel_only_between_the_two_certificates(

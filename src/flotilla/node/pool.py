@@ -336,14 +336,23 @@ def trim() -> None:
         run("systemd-run", "--quiet", "--collect", *unit, "sh", "-c", script)  # one may run now
 
 
-def list_changes(parent: Path, snapshot: Path) -> Iterator[tuple[str, int, int]]:
-    """Yield path, offset and length of what differs between two snapshots. Paths are escaped as btrfs prints them."""
+def _dump_stream(parent: Path, snapshot: Path) -> Iterator[str]:
+    """Yield a line for each command of the stream that makes a snapshot from its parent."""
     script = 'btrfs --quiet send --no-data -p "$1" "$2" | btrfs receive --dump'
     words = ["sh", "-c", script, "sh", str(parent), str(snapshot)]
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, errors="replace") as listing:
-        for line in listing.stdout or ():
-            if match := _EXTENT.fullmatch(line):
-                yield os.path.normpath(snapshot.parent / match[1]), int(match[2]), int(match[3])
+        yield from listing.stdout or ()
+
+
+def has_clones(parent: Path, snapshot: Path) -> bool:
+    """Whether the stream from a parent to a snapshot names blocks that files share, as after ``cp``."""
+    return any(line.startswith("clone ") for line in _dump_stream(parent, snapshot))
+
+
+def list_changes(parent: Path, snapshot: Path) -> Iterator[tuple[str, int, int]]:
+    """Yield path, offset and length of what differs between two snapshots. Paths are escaped as btrfs prints them."""
+    for match in filter(None, map(_EXTENT.fullmatch, _dump_stream(parent, snapshot))):
+        yield os.path.normpath(snapshot.parent / match[1]), int(match[2]), int(match[3])
 
 
 def prefetch(changes: Iterable[tuple[str, int, int]]) -> None:

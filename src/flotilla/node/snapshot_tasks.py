@@ -23,13 +23,14 @@ import socket
 import subprocess
 import threading
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from ..messages import volume_calls as calls
 from ..messages.errors import CtlError
-from ..messages.volumes import Marker, Volume, format_aside_label, is_folder, size_text
+from ..messages.volumes import Marker, StoredSnapshot, Volume, format_aside_label, is_folder, size_text
 from . import direct_link, pool, received_logs, recovery_windows, volume_tasks
 from .programs import mesh_address, output, reason, run
 from .storage import Storage, StorageWithoutEngine
@@ -202,6 +203,17 @@ def _count_files(folder: Path) -> int:
     return sum(1 for _name in itertools.islice(files, MOST_COUNTED))
 
 
+def _choose_parent(content: StoredSnapshot, shared: Collection[str]) -> str:
+    """Return the name of the snapshot of both machines that a copy can build on; "" for a whole copy."""
+    if not shared:
+        return ""
+    parent, path = max(shared), partial(pool.snapshot_path, content.application)
+    found = pool.read_snapshots(content.application)
+    is_own = any((one.content.name, one.content.source) == (parent, content.source) for one in found)
+    # btrfs-progs 6.2 takes shared blocks only from a parent that it has received, and the other machine has made this
+    return parent if is_own or not pool.has_clones(path(parent), path(content.name)) else ""
+
+
 def send_snapshot(call: calls.SendSnapshot) -> dict[str, int]:
     application = call.content.application
     with _alone(application, create=False) as lock:
@@ -220,7 +232,7 @@ def send_snapshot(call: calls.SendSnapshot) -> dict[str, int]:
         with _connect(call) as connection:
             _say(connection, password=call.password, folders=folders, taken=taken, zstd=bool(shutil.which("zstd")))
             theirs = _hear(connection)
-            parent = max(set(own).intersection(theirs["snapshots"]), default="")
+            parent = _choose_parent(call.content, set(own).intersection(theirs["snapshots"]))
             options = ("-p", str(pool.snapshot_path(application, parent))) if parent else ()
             changes: Iterable[tuple[str, int, int]] = pool.list_changes(Path(options[1]), path) if options else ()
             if not call.final:  # that one is small, and services wait for it
