@@ -17,9 +17,13 @@ from flotilla.fleetd.api.guard import Guard
 from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.cluster import remote_exec
 from flotilla.fleetd.cluster.remote_exec import Answer, Executor, Request, RequestError, command, execute, run
+from flotilla.messages.data_calls import ListBackups
+from flotilla.messages.database_calls import SetPassword
+from flotilla.messages.machine_calls import encode_request
 from flotilla.messages.machine_requests import MachineRequest
 from flotilla.runtime.rate_limit import RateLimit
 from flotilla.runtime.tasks import cancel_and_wait
+from flotilla.store.files import Cipher, File
 from flotilla.store.keys import Keys
 from flotilla.store.model import Machine, encode_machine
 
@@ -77,6 +81,22 @@ async def test_the_error_stream_spoils_no_report(
     (tmp_path / "systemd-run").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     assert (await remote_exec.ask_this_machine(MachineRequest.of())).failure == failure
+
+
+@pytest.mark.parametrize(
+    ("call", "given"),
+    [(SetPassword("shop-db@1.service", "shop/Secrets"), {"shop/Secrets": "{}"}), (ListBackups("shop/Secrets"), {})],
+)
+async def test_only_the_call_that_sets_a_password_gets_the_secrets(tmp_path, monkeypatch, etcd, call, given) -> None:
+    (tmp_path / "systemd-run").write_text("#!/bin/sh\ncat")
+    (tmp_path / "systemd-run").chmod(0o755)
+    (tmp_path / "key").write_text("k" * 64)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    monkeypatch.setattr(remote_exec, "Cipher", lambda: Cipher(tmp_path / "key"))
+    client, keys = etcd
+    await client.txn([], [op_put(keys.file("shop/Secrets"), remote_exec.Cipher().seal(File("shop/Secrets", b"{}")))])
+    answer = await whole(etcd, Request("machine", "", body=json.dumps(encode_request(MachineRequest.of(call)))))
+    assert json.loads(answer.text)["files"] == given
 
 
 def test_a_journal_is_followed_whatever_boot_the_sandbox_sees() -> None:

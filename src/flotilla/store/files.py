@@ -321,8 +321,11 @@ class FileStore:
         unused = [name for name in names if name not in used and (alone or f"{name.partition('/')[0]}/" not in used)]
         return unused, revision
 
-    async def read(self, wanted: Iterable[str]) -> Sequence[File]:
-        """The files of these references. :class:`FileError` when one is not there; a group may be empty."""
+    async def read(self, wanted: Iterable[str], with_secrets: bool = False) -> Sequence[File]:
+        """The files of these references. :class:`FileError` when one is not there; a group may be empty.
+
+        :param with_secrets: whether the file of an application's secrets is given if it is named; no unit gets that
+        """
         files = []
         for name in sorted(wanted):
             if name.endswith("/"):
@@ -330,6 +333,6 @@ class FileStore:
                 files += [self.cipher.open(own, kv.value) for kv in kvs if not is_secrets_file(own := self._name(kv))]
             elif not (found := await self._fetch(name)):
                 raise FileError(f"file {name} is not in the cluster: deploy it again, or store it with fleet_file")
-            elif not is_secrets_file(name):
+            elif with_secrets or not is_secrets_file(name):
                 files.append(found[1])
         return files

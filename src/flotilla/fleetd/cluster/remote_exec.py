@@ -31,6 +31,7 @@ from ...common.layout import installed
 from ...common.unit.name import UnitNameError, validate_unit_name
 from ...common.unit.quadlet import restart_command, service_of
 from ...messages.data_calls import ReadPromise, ReadSecrets, SaveRelease
+from ...messages.database_calls import SetPassword
 from ...messages.machine_calls import (
     Connect,
     IdentifyFirewall,
@@ -330,7 +331,8 @@ class Executor:
                 yield Answer(json.dumps(codec.encode(report)), 0)
                 return
             names = {name for call in wanted.calls for name in call.files}
-            files = await FileStore(self.etcd, self.keys, Cipher()).read(names)
+            with_secrets = all(isinstance(call, SetPassword) for call in wanted.calls)
+            files = await FileStore(self.etcd, self.keys, Cipher()).read(names, with_secrets)
         except (RequestError, FileError) as exc:
             yield Answer(f"{exc}\n", 2)
             return
