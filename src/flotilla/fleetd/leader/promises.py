@@ -82,7 +82,7 @@ class PromiseWaits:
             if (task := self._stop_times.get((holder, promiser))) is None:
                 task = self._stop_times[holder, promiser] = asyncio.create_task(self._learn(records, promiser))
                 task.add_done_callback(lambda _task: self._on_answer())
-            left = max(left, task.result() + grace - now() if task.done() else math.inf)
+            left = max(left, rule.find_stop_time(0.0, grace, task.result()) - now() if task.done() else math.inf)
         return left
 
     async def _learn(self, records: ClusterRecords, promiser: Promiser) -> float:
