@@ -178,6 +178,9 @@ def test_an_upgrade_brings_all_over_and_each_step_may_be_repeated_or_undone(mach
         "CREATE DATABASE latin TEMPLATE template0 ENCODING 'LATIN1' LOCALE 'C'",
         "ALTER SYSTEM SET work_mem = '7MB'",
         "ALTER DATABASE shop SET statement_timeout = '1h'",
+        # as a later minor release stores it
+        "UPDATE pg_attribute SET attoptions = '{pg_attver=1,n_distinct=5}' WHERE attrelid = 'orders'::regclass"
+        " AND attnum = 1",
         # a row that looks like the line which is left out
         "CREATE TABLE lines AS SELECT 'CREATE ROLE \"shop\";' AS line",
     )
@@ -185,6 +188,7 @@ def test_an_upgrade_brings_all_over_and_each_step_may_be_repeated_or_undone(mach
         *("SELECT * FROM orders, lines", "SELECT last_value, lo_get(7777), similarity('a', 'a') FROM orders_id_seq"),
         *("SHOW work_mem", "SHOW statement_timeout", "SHOW max_connections"),
         "SELECT datname, encoding, datcollate FROM pg_database ORDER BY 1",
+        "SELECT attname FROM pg_attribute WHERE 'n_distinct=5' = ANY(attoptions)",
     )
     (machine.volume / "mine.conf").write_text("max_connections = 33\n")
     with (machine.volume / "postgresql.conf").open("a") as file:

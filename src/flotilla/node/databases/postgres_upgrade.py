@@ -78,6 +78,12 @@ for entry in "$old"/*; do
     esac
 done
 start "$@"
+# Minor releases such as 15.20 note pg_attver beside columns. 18.6 would dump that, and refuse to load it.
+ask 'SELECT datname FROM pg_database WHERE datallowconn' | while IFS= read -r name; do
+    PGDATABASE=$name psql --no-psqlrc --quiet --port=5432 -c 'SET default_transaction_read_only = off' -c "
+        UPDATE pg_catalog.pg_attribute SET attoptions = (SELECT array_agg(own) FROM unnest(attoptions) own
+        WHERE own NOT LIKE 'pg_attver=%') WHERE attoptions::text LIKE '%pg_attver=%'"
+done
 # initdb has made this role, so only its line is left out
 made=$(ask "SELECT 'CREATE ROLE \"' || replace(current_user, '\"', '\"\"') || '\";'")
 { pg_dumpall --port=5432 --quote-all-identifiers && : >"$shared/dumped"; } | {
