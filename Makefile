@@ -207,7 +207,7 @@ test-network: venv apt-lists base ## names, isolation, routes, NAT and faults of
 	$(BIN)/pytest -v tests/network
 
 .PHONY: test-volumes
-test-volumes: venv base ## volumes that move, are lost, copied and taken over; standby copies; PostgreSQL's commits (FAULTS=1); Patroni (POWER_CUTS=1)
+test-volumes: venv base ## volumes that move, are lost, copied and taken over; standby copies; PostgreSQL's commits (FAULTS=4); Patroni (POWER_CUTS=1)
 	$(BIN)/pytest -v -rP tests/volumes
 
 .PHONY: test-healing
