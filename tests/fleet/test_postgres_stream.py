@@ -490,3 +490,8 @@ def test_a_link_in_a_container_leads_to_no_socket_of_the_machine(tmp_path, monke
         relays.connect_inside(tmp_path / "root", "/var/socket").close()
         with pytest.raises(FileNotFoundError):
             relays.connect_inside(tmp_path / "root", "/out/socket")
+
+
+def test_the_password_is_in_no_variable_of_a_receiver():
+    """The engine would keep it in the container's file on its disk."""
+    assert postgres_servers.format_login("owner", "a:b\\c") == ({"PGUSER": "owner"}, "*:*:*:*:a\\:b\\\\c\n")

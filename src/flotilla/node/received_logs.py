@@ -230,9 +230,10 @@ def start_receiver(
         listener.bind(str(sockets / postgres_servers.SOCKET))
         listener.listen()
         listener.setblocking(False)
-        for path in (sockets, sockets / postgres_servers.SOCKET):
+        variables, passwords = postgres_servers.format_login(*login.split("\n")[:2])
+        write_atomic(sockets / postgres_servers.PASSFILE, passwords, 0o600)
+        for path in (*sockets.iterdir(), sockets):
             os.chown(path, user, group)
-        variables = postgres_servers.format_login(*login.split("\n")[:2])
         words = _build_container(call, server, log, sockets, variables)
         streams: Any = {"stdin": subprocess.DEVNULL, "stdout": subprocess.DEVNULL, "stderr": subprocess.PIPE}
         receiver = stack.enter_context(subprocess.Popen(words, env=os.environ | variables, text=True, **streams))

@@ -26,6 +26,8 @@ SENDERS = 3
 RECEIVER = "pg_receivewal"
 #: What the receiver calls the socket in the folder that it is given.
 SOCKET = ".s.PGSQL.5432"
+#: The file with its password, in that folder.
+PASSFILE = "passfile"
 _RECEIVER_NAME = re.compile(r"flotilla_(\d+)")
 
 
@@ -57,15 +59,19 @@ def build_receiver(server: Server, number: int, log: str, sockets: str, silence:
 
     :param end: the position at which that of a spool stops; 0 for one for which commits may wait
     """
-    login = f"host={sockets} port=5432 application_name={name_spool(number) if end else name_receiver(number)}"
+    name = name_spool(number) if end else name_receiver(number)
+    login = f"host={sockets} port=5432 passfile={sockets}/{PASSFILE} application_name={name}"
     mode = f"--endpos={format_position(end)}" if end else "--synchronous"
     options = (mode, "--no-loop", "--no-password", "--status-interval=1", f"--directory={log}")
     return [f"{server.programs}/{RECEIVER}", *options, f"--dbname={login} options=-cwal_sender_timeout={silence}s"]
 
 
-def format_login(user: str, password: str) -> dict[str, str]:
-    """Return the variables with which the receiver logs in."""
-    return {"PGUSER": user, "PGPASSWORD": password}
+def format_login(user: str, password: str) -> tuple[dict[str, str], str]:
+    """Return the variables and the text of ``PASSFILE`` with which the receiver logs in.
+
+    The password is no variable, as the engine keeps those on its disk.
+    """
+    return {"PGUSER": user}, "*:*:*:*:" + re.sub(r"[\\:]", r"\\\g<0>", password) + "\n"
 
 
 def list_processes() -> Iterator[Path]:
