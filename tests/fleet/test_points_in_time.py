@@ -190,6 +190,15 @@ def test_a_second_that_the_target_lacks_is_sent_for_a_restore(database, shop, up
     assert sum(call.is_urgent for _time, call in uploads) == 1
 
 
+def test_other_files_come_from_the_later_of_snapshot_and_backup(database, shop, uploads):
+    database.deploy("standby: 1h" + BACKUP)
+    made = await_backups(shop, 1)
+    database.window = RecoveryWindow(1005, 5000, ("shop_data",), 7)
+    for taken, second, source in ((3700.5, 4000, "backup"), (1000.5, 4000, "snapshot"), (3700.5, 6000, "snapshot")):
+        shop.cluster.backups[:] = [replace(made, id="old", time=taken), made]
+        assert f"are from the {source} of 1970" in shop.ok("restore", "--dry-run", f"--time=@{second}")
+
+
 def test_no_log_goes_to_a_target_that_removes_nothing(database, shop, uploads):
     database.deploy("standby: 1h" + BACKUP + ", keep: forever")
     assert (await_backups(shop, 1).log, uploads) == (0, [])

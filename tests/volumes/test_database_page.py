@@ -85,6 +85,10 @@ def test_each_step_of_the_page(shop, lab):
     first = shop.sh("web", 'echo "$DATABASE_URL"')
     follow(*page.CHANGE_PASSWORD)
     await_version(major)
+    wait("the promise", SECONDS, lambda: shop.records()["shop_data"]["loses_no_commit"], pause=1)
+    receivers = lab.on_all("docker ps --quiet --filter=name=flotilla-receiver | xargs -r docker inspect")
+    password = re.search(r":(\w+)@", shop.sh("web", 'echo "$DATABASE_URL"'))[1]
+    assert [password in text for text in receivers.values() if text] == [False]
     assert "password authentication failed" in ask("SELECT 1", shlex.quote(first))
 
     shop.write({"compose.yaml": page.edit(page.COMPOSE)})

@@ -63,6 +63,11 @@ def test_a_second_comes_back_as_a_clone_in_place_and_from_the_target(shop, lab, 
     shop.describe(services, db={"standby": "1h"}, backup=server.settings)
     shop.up()
     wait("both logs", SECONDS, lambda: list_copies(shop) == {"standby", "backup"}, pause=2)
+    shop.flotilla("backup")
+    end_second()
+    assert "shop_more, are from the backup of" in shop.flotilla("restore", "--dry-run", f"--time=@{end_second()}")
+    shop.flotilla("restart", "db")  # its new log begins with a snapshot, which is then the later one
+    wait("the promise", SECONDS, lambda: shop.records()["shop_data"]["loses_no_commit"], pause=1)
     query(shop, "CREATE TABLE orders AS SELECT generate_series(1, 10) n")
     shop.sh("web", "touch /more/late")
     ten = end_second()

@@ -63,6 +63,7 @@ class Search:
 
     :ivar windows: the times that could be had
     :ivar failures: why each place that may have a log could not be asked
+    :ivar taken: when the newest snapshot was made that gives the second on a standby machine
     """
 
     ask: Ask
@@ -70,6 +71,7 @@ class Search:
     application: str
     windows: list[RecoveryWindow] = field(default_factory=list)
     failures: list[str] = field(default_factory=list)
+    taken: float = 0.0
 
     async def ask_standbys(self, call: SurveyWindows) -> Copy | None:
         """Return the copy that gives the second of a call, if a machine with snapshots has it."""
@@ -82,6 +84,7 @@ class Search:
             self.failures += [f"{records.host_name(machine)}: {answer.failure}"] * bool(answer.failure)
             self.windows += (report := answer.get(SurveyWindows)).windows
             found += [_describe(machine, report.base, report.volumes, call.second)] if report.base else []
+            self.taken = max(self.taken, report.base.time if report.base else 0.0)
         return max(found, key=lambda copy: copy.plan.snapshot, default=None)
 
     async def send_log(self, settings: str, second: int) -> None:

@@ -158,10 +158,25 @@ class Requests:
         await asyncio.sleep(min(max(second + 1 - time.time(), 0), 1))  # the present second has to be over
         now, records = time.time(), await self._volumes.read_records()
         search = points_in_time.Search(self._ask, records, name)
-        if copy := await search.ask_standbys(make_survey(records, name, now, second)):
+        copy = await search.ask_standbys(make_survey(records, name, now, second))
+        # the log has only the database, so a backup after that snapshot has more of the other files
+        if copy and not (may_be_backup and newest and newest.time > search.taken):
             return copy
         if not may_be_backup:
             raise RefusedError(search.explain(second))
+        try:
+            return await self._find_at_target(search, request, deployment, settings) or copy
+        except RefusedError:
+            if not copy:
+                raise
+            return copy
+
+    async def _find_at_target(
+        self, search: points_in_time.Search, request: OperationRequest, deployment: Deployment, settings: str
+    ) -> Copy | None:
+        """Return that copy from the backups which are later than what the search has found. Raises RefusedError."""
+        records, name, second = search.records, deployment.name, int(request.until)
+        newest = records.get_protection(name).backup
         try:
             listing = await self._list(records, deployment, settings, request.machine)
         except RefusedError as error:
@@ -171,6 +186,7 @@ class Requests:
             return None
         own = [one for one in listing.backups if one.is_own is not False]
         backups = own if own and own[0].time < second else listing.backups
+        backups = [one for one in backups if one.time > search.taken]
         if not request.settings or request.settings == deployment.backup_settings:
             await search.send_log(settings, second)
         for backup, window in reversed(
