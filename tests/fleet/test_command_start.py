@@ -11,7 +11,8 @@ from ctl_runner import FLEET
 
 PROGRAM = """
 import sys
-sys.addaudithook(lambda event, given: event == "subprocess.Popen" and print("STARTS", given[1][0], file=sys.stderr))
+# in one write, as another thread logs its requests meanwhile
+sys.addaudithook(lambda event, given: event == "subprocess.Popen" and sys.stderr.write(f"STARTS {given[1][0]}\\n"))
 from flotilla.cli.flotilla.main import main
 status = main(["--debug", *sys.argv[1:]])
 print(*(f"LOADS {name}" for name in sys.modules), sep="\\n", file=sys.stderr)
