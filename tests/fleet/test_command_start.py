@@ -12,7 +12,7 @@ from ctl_runner import FLEET
 PROGRAM = """
 import sys
 # in one write, as another thread logs its requests meanwhile
-sys.addaudithook(lambda event, given: event == "subprocess.Popen" and sys.stderr.write(f"STARTS {given[1][0]}\\n"))
+sys.addaudithook(lambda event, given: event == "subprocess.Popen" and sys.stderr.write(f"\\nSTARTS {given[1][0]}\\n"))
 from flotilla.cli.flotilla.main import main
 status = main(["--debug", *sys.argv[1:]])
 print(*(f"LOADS {name}" for name in sys.modules), sep="\\n", file=sys.stderr)
