@@ -20,6 +20,19 @@ sys.exit(status)
 """
 
 
+REQUEST = """
+import gc, sys
+from flotilla.cli.node import main
+from flotilla.messages.data_calls import CheckStandbys
+from flotilla.node.machine_request import load_function
+load_function(CheckStandbys)
+assert main(["machine-request", "--endpoint=unix:///nowhere"]) == 0
+records = [one for one in gc.get_objects() if isinstance(one, type) and "__dataclass_fields__" in vars(one)]
+compiled = {one.__name__ for one in records if callable(vars(one).get("__init__"))}
+print(len(compiled), *sys.modules, file=sys.stderr)
+"""
+
+
 def trace(*words):
     """Return the names of the programs that a command starts, of its modules, and the paths of its requests."""
     environment = {**os.environ, "PYTHONPATH": str(FLEET)}
@@ -42,3 +55,12 @@ def test_an_unchanged_up_and_ps_do_little(shop):
     programs, modules, paths = trace("ps")
     assert (programs, len(paths)) == (set(), 1)
     assert not modules & {"yaml", "flotilla.messages.releases", "flotilla.client.applications"}
+
+
+def test_a_request_to_a_machine_loads_little():
+    given = '{"request": {"calls": [{"name": "find-unknown-hosts", "arguments": {"hosts": []}}]}, "files": {}}'
+    words, environment = [sys.executable, "-c", REQUEST], {"PYTHONPATH": str(FLEET)}
+    done = subprocess.run(words, input=given, env=environment, capture_output=True, text=True, check=True)
+    compiled_classes, *modules = done.stderr.split()
+    assert int(compiled_classes) < 50  # of about 150
+    assert not {*modules} & {"ssl", "http.client", "tarfile", "asyncio", "flotilla.messages.releases"}

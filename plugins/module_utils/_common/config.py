@@ -14,11 +14,12 @@ import json
 import os
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, fields
+from dataclasses import field, fields
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from .layout import UNIT_FILES
+from .lazy_dataclass import dataclass
 
 DEFAULT_PREFIX = "/_coreos.com/fleet/"
 ETCD_WAITS = "/etc/apt/apt.conf.d/52flotilla-etcd-waits"

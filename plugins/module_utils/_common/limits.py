@@ -12,9 +12,9 @@ from __future__ import annotations
 import datetime
 import os
 import typing as t
-from dataclasses import dataclass
 from pathlib import Path
 
+from .lazy_dataclass import dataclass
 from .network import CERTIFICATES
 
 _RENEW = "run site.yml, which renews what role pki has made"

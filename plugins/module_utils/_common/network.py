@@ -11,11 +11,12 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_network
 
 from . import codec
+from .lazy_dataclass import dataclass
 
 #: The interface between machines, the bridge of a machine's containers, and what the engine calls that bridge.
 MESH, BRIDGE, ENGINE_NETWORK = "flotilla-mesh", "flotilla0", "flotilla"

@@ -84,7 +84,7 @@ def _run(argv: list[str]) -> int:
     verb = VERBS[argv[0]]
     options = Options(GLOBAL_FLAGS + NEUTRAL + verb.flags)
     arguments = Parser(GLOBAL_FLAGS + verb.flags).parse(argv[1:], options, verb.interspersed)
-    complete_options(options, os.environ)
+    complete_options(options, os.environ, connects=False)  # to its own machine, never to the cluster of a folder
     return verb.run(options, arguments)
 
 
@@ -95,6 +95,7 @@ def main(argv: list[str]) -> int:
 
 def entry() -> None:
     """Run the program, and exit."""
+    gc.set_threshold(20_000)  # imports leave no garbage, and looking for it would take a tenth of their time
     status = main(sys.argv[1:])
     gc.freeze()  # Python would look through all its objects at the end
     sys.exit(status)

@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Any
 from ..common.unit.name import append_suffix
 from ..common.unit.records import Machine
 from ..messages.errors import CtlError
-from .api import Client, Endpoint
 from .flags import Options
 
 if TYPE_CHECKING:
+    from .api import Client, Endpoint
     from .applications import Request
     from .shared_tunnel import SharedTunnel
     from .ssh import Tunnel
@@ -82,6 +82,8 @@ class Session:
         return self._client
 
     def _open(self) -> Client:
+        from .api import Client  # HTTP and TLS take long to load, and most requests to a machine need neither
+
         via = ""
         if any(self._gates):
             from .shared_tunnel import first_tunnel
@@ -95,6 +97,8 @@ class Session:
 
     def _make_endpoint(self, via: str) -> Endpoint:
         """Return the endpoint behind a tunnel's socket, or for "" without one."""
+        from .api import Endpoint
+
         text = self.options.text
         endpoint = Endpoint(text("endpoint"), text("ca-file"), text("cert-file"), text("key-file"), via)
         if text("access-key"):

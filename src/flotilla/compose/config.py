@@ -9,10 +9,11 @@ import json
 import os
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from types import MappingProxyType
 from typing import Any
 
+from ..common.lazy_dataclass import dataclass
 from ..messages.secrets import find_placeholders, make_placeholder
 from . import keys, program
 from .documents import read_documents

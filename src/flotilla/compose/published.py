@@ -6,10 +6,10 @@
 
 from __future__ import annotations
 
-import dataclasses
 import itertools
 import typing as t
 
+from ..common.lazy_dataclass import dataclass
 from ..common.network import title
 from .container import Description, outline
 from .report import Project, Report
@@ -29,7 +29,7 @@ class Others(t.NamedTuple):
     on_some_machine: t.Mapping[int, str]
 
 
-@dataclasses.dataclass(frozen=True)
+@dataclass(frozen=True)
 class Sites:
     """What x-flotilla says of a service's proxy.
 

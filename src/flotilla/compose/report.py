@@ -10,6 +10,7 @@ import dataclasses
 import os
 import typing as t
 
+from ..common.lazy_dataclass import dataclass
 from ..messages.service_names import service_name
 from .source import Source
 from .trees import Checkouts, Tree
@@ -18,7 +19,7 @@ from .trees import Checkouts, Tree
 Model = t.Mapping[str, t.Any]
 
 
-@dataclasses.dataclass(frozen=True)
+@dataclass(frozen=True)
 class Project:
     """What docker compose has made of the files.
 
@@ -50,7 +51,7 @@ class Project:
         return service_name(self.model["name"], service)
 
 
-@dataclasses.dataclass
+@dataclass
 class Report:
     """Errors and warnings, each with the file and the key that it is about."""
 

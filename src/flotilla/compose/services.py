@@ -11,6 +11,7 @@ import os
 import re
 import typing as t
 
+from ..common.lazy_dataclass import dataclass
 from ..messages.machine_requests import Image
 from ..spec import order as _service_order
 from ..spec.container import ContainerConfig
@@ -27,7 +28,7 @@ from .source import Source
 _PORTS = re.compile(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/(\w+))?")
 
 
-@dataclasses.dataclass(frozen=True)
+@dataclass(frozen=True)
 class Known:
     """What is known of the cluster.
 
@@ -55,7 +56,7 @@ class Known:
     running: Deployment | None = None
 
 
-@dataclasses.dataclass(frozen=True)
+@dataclass(frozen=True)
 class Imported:
     """What compose files ask for.
 

@@ -9,8 +9,9 @@ import contextlib
 import os
 import stat
 from collections.abc import Collection
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
+from ..common.lazy_dataclass import dataclass
 from ..spec.project_files import BYTES_MAX, DEPTH_MAX, ENTRIES_MAX, FILE, FOLDER, LINK, MODE_BITS, Entry, encode_content
 from .cluster_keys import is_held_back
 

@@ -12,10 +12,11 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import TYPE_CHECKING
 
 from ..client.applications import Cluster
+from ..common.lazy_dataclass import dataclass
 from ..common.network import has_metadata
 from ..messages import releases
 from ..messages.connections import AddressReport

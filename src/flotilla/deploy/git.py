@@ -18,7 +18,7 @@ import socket
 import subprocess
 import time
 from collections.abc import Iterable, Mapping
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any
@@ -26,6 +26,7 @@ from typing import Any
 from ..client.session import Session, tell
 from ..common import protocol
 from ..common.layout import installed
+from ..common.lazy_dataclass import dataclass
 from ..messages.errors import CtlError, UsageError, VersionError
 from ..messages.releases import UNOBSERVED
 from ..runtime.sd_notify import notify

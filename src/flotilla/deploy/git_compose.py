@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 
 from ..client.applications import Cluster
 from ..client.session import tell
+from ..common.lazy_dataclass import dataclass
 from ..plan.reachability import list_advice
 from ..plan.release import ReleasePlan
 from ..spec import keys

@@ -9,10 +9,10 @@ import contextlib
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from functools import partial
 
 from ..client.applications import Cluster
+from ..common.lazy_dataclass import dataclass
 from ..messages.errors import CtlError
 from ..messages.machine_calls import FetchImages, MeasureFetch
 from ..messages.machine_requests import Image, ImageFetch, MachineRequest

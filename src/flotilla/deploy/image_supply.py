@@ -6,10 +6,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..client.applications import Cluster
+from ..common.lazy_dataclass import dataclass
 from ..messages.image_names import format_kept_name, is_kept_name, kept_name
 from ..messages.machine_calls import FetchImages, InspectImages
 from ..messages.machine_requests import Image, ImageFetch, MachineReport, MachineRequest

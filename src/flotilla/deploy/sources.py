@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Any
 
+from ..common.lazy_dataclass import dataclass
 from ..compose.config import Config, Selection, read_config
 from ..compose.extension import OURS
 from ..compose.install import ComposeError

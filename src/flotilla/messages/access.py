@@ -6,8 +6,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from fnmatch import fnmatchcase
+
+from ..common.lazy_dataclass import dataclass
 
 #: The roles. Each may do all that the ones before it may.
 VIEW, DEPLOY, ADMIN = ROLES = ("view", "deploy", "admin")

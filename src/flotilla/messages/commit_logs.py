@@ -9,10 +9,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 
 from ..common.layout import RUNTIME
+from ..common.lazy_dataclass import dataclass
 
 #: Has a folder for each application, with the settings by which its commits wait. No copy of a volume has them.
 SETTINGS_FOLDER = "/var/lib/flotilla/standby"

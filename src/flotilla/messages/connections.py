@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from ..common.lazy_dataclass import dataclass
 
 #: What came of an attempt. ``CLOSED`` is a connection that ended without an answer, ``SILENT`` a request or a datagram
 #: that got none in time, and ``FAILED`` an attempt that the machine could not make.

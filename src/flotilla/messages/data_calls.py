@@ -10,10 +10,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from types import MappingProxyType
 from typing import Any
 
+from ..common.lazy_dataclass import dataclass
 from ..common.unit.claim import Claim
 from .commit_logs import Server, Survey
 from .log_archive import ArchiveReport, LogPiece

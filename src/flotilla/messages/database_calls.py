@@ -6,10 +6,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from types import MappingProxyType
 from typing import Any
 
+from ..common.lazy_dataclass import dataclass
 from .machine_requests import COPY_SECONDS, LOOK_SECONDS, SLOW_SECONDS, Call
 from .protection import RestorePlan
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 import base64
 import struct
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 
+from ..common.lazy_dataclass import dataclass
 from . import stream_calls as calls
 from .overview import SLOTS, Day, Usage
 

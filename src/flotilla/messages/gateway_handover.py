@@ -6,7 +6,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from ..common.lazy_dataclass import dataclass
 
 #: A JSON object with the application of each local container that has ``etcd``, by its address. Everybody may read it.
 USERS_FILE = "etcd-users.json"

@@ -6,8 +6,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
+from ..common.lazy_dataclass import dataclass
 from .protection import Backup
 from .recovery_windows import RecoveryWindow
 

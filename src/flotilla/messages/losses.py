@@ -6,8 +6,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
 from enum import StrEnum
+
+from ..common.lazy_dataclass import dataclass
 
 
 class LossKind(StrEnum):

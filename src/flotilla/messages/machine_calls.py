@@ -10,11 +10,12 @@ function in ``node/machine_request.py``.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from types import MappingProxyType
 from typing import Any, get_args
 
 from ..common import codec
+from ..common.lazy_dataclass import dataclass
 from ..common.network import NO_REPORT, NetworkReport
 from ..common.unit.faults import DISK, ENGINE, NETWORK
 from . import data_calls, database_calls, volume_calls

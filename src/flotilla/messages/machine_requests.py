@@ -12,9 +12,10 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Any, ClassVar, Generic, TypeVar, cast
 
+from ..common.lazy_dataclass import dataclass
 from ..common.unit.faults import ENGINE
 
 R = TypeVar("R")

@@ -6,9 +6,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import NamedTuple
 
+from ..common.lazy_dataclass import dataclass
 from .verdict import Verdict
 from .what_if import MachineLoss, WhatIf
 
@@ -201,9 +202,9 @@ class ServiceFigures:
     :ivar answers: the recent ones in samples of seconds, the earlier ones of the day in points
     """
 
-    now: Usage = Usage()  # noqa: RUF009 (a tuple)
-    total: Usage = Usage()  # noqa: RUF009
-    day: Day = Day()  # noqa: RUF009
+    now: Usage = Usage()
+    total: Usage = Usage()
+    day: Day = Day()
     answers: tuple[Answers, ...] = ()
 
 

@@ -14,9 +14,10 @@ import calendar
 import re
 import time
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Any
 
+from ..common.lazy_dataclass import dataclass
 from .recovery_windows import RecoveryWindow
 from .times import format_iso_time, time_text
 from .verdict import Finding, Verdict

@@ -8,8 +8,7 @@ The data of a second have every commit until its end.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from ..common.lazy_dataclass import dataclass
 from .times import format_iso_time, time_text
 
 

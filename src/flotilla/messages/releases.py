@@ -17,10 +17,11 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from ..common import codec
 from ..common.codec import SHARED
+from ..common.lazy_dataclass import dataclass
 from ..common.network import NO_NETWORK, ApplicationNetwork
 from ..common.unit.claim import NO_CLAIMS, Claims
 from ..common.unit.option import UnitOption

@@ -11,10 +11,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, ClassVar, TypeVar
 
 from ..common import codec
+from ..common.lazy_dataclass import dataclass
 
 T = TypeVar("T")
 

@@ -8,9 +8,9 @@ fleetd makes each verdict in one place. Failovers, exit statuses, commands, modu
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
 
+from ..common.lazy_dataclass import dataclass
 from .times import format_iso_time
 
 

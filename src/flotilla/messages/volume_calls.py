@@ -10,10 +10,11 @@ machine's address in the cluster's network, and a ``final`` copy is the last one
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from types import MappingProxyType
 from typing import Any
 
+from ..common.lazy_dataclass import dataclass
 from ..common.unit.faults import ENGINE
 from .machine_requests import COPY_SECONDS, LOOK_SECONDS, SLOW_SECONDS, Call
 from .recovery_windows import RecoveryWindow

@@ -13,10 +13,11 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import StrEnum
 from typing import NamedTuple
 
+from ..common.lazy_dataclass import dataclass
 from ..common.unit.records import CANNOT
 from .recovery_windows import RecoveryWindow
 from .verdict import Verdict

@@ -5,8 +5,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
+
+from ..common.lazy_dataclass import dataclass
 
 
 class Effect(StrEnum):

@@ -32,8 +32,8 @@ from ..messages.verdict import Finding, Verdict
 from ..messages.volumes import covers, outermost
 from . import changed_files, frozen, restic, volume_tasks
 from .databases import postgres
-from .dumps import Contents, copy_archive, escape_glob
-from .programs import output
+from .dumps import Contents, copy_archive
+from .programs import escape_glob, output
 from .restic import Listing, Repository
 from .sftp import LoginError
 from .storage import Storage

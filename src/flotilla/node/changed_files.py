@@ -11,8 +11,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from ..messages.errors import CtlError
-from .dumps import escape_glob
-from .programs import output, run
+from .programs import escape_glob, output, run
 
 #: Seconds by which the clock that stamps files may lag.
 _TICK = 0.02

@@ -22,6 +22,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+from .programs import escape_glob
+
 #: Files by which a folder belongs to one database as a whole: PostgreSQL, InnoDB, MongoDB, LevelDB and RocksDB.
 _DATABASE_MARKER = re.compile(r"PG_VERSION|ibdata1|WiredTiger|MANIFEST-\d+")
 #: Of the logs that SQLite and DuckDB keep beside a database's file, and would replay into the restored one.
@@ -42,11 +44,6 @@ class Contents(NamedTuple):
 
     size: int
     replaces: tuple[str, ...]
-
-
-def escape_glob(path: str) -> str:
-    """Return the pattern that matches only this path, for restic and du."""
-    return re.sub(r"[][*?\\]", r"\\\g<0>", path)
 
 
 def _list_folders(name: str) -> Iterator[str]:

@@ -21,7 +21,6 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from ..client.applications import Cluster
 from ..client.session import Session, local_machine_id, out
 from ..common import codec
 from ..common.unit.claim import Claim
@@ -38,7 +37,7 @@ from ..messages.data_calls import (
 from ..messages.errors import CtlError
 from ..messages.image_names import kept_name
 from ..messages.volumes import OWNER_LABEL, UNRECORDED, VOLUME_NAME, Marker, is_folder, is_old_copy, size_text
-from . import frozen, pool, spools
+from . import pool
 from .foreign_containers import is_foreign
 from .images import images
 from .log_tasks import list_awaited
@@ -90,6 +89,8 @@ def list_data(call: ListData) -> Inventory:
         size = one.size(math.ceil(seconds)) if call.measure and seconds > 0 and one.is_plain else 0
         marker = None if one.has_lost_its_disk() else one.marker()
         found.append(FoundVolume(one.name, marker, one.is_empty(), size, owners.get(one.name, "")))
+    from . import frozen, spools  # the frequent check of a standby machine needs neither
+
     frozen.reclaim()
     pool.reclaim()
     spools.reclaim()
@@ -210,6 +211,8 @@ def list_unsaved(containers: Iterable[Json], volumes: Iterable[Json], saved: Col
 
 def print_unsaved(session: Session, _arguments: list[str]) -> int:
     """``node unsaved-volumes``: print the data of this machine that are in no backup, one on each line."""
+    from ..client.applications import Cluster
+
     saved = []
     with contextlib.suppress(CtlError):  # without the cluster nothing counts as saved
         here = (one for one in Cluster(session).volume_statuses() if one.volume.machine == local_machine_id())

@@ -16,11 +16,12 @@ import math
 import socket
 import time
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 from ..common import codec
 from ..common.atomic_file import write_atomic
+from ..common.lazy_dataclass import dataclass
 from ..messages import data_calls as calls
 from ..messages.commit_logs import SERVED, SETTINGS_FOLDER, SETTINGS_MOUNT, Server, Survey
 from ..messages.errors import CtlError

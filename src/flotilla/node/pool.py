@@ -22,7 +22,7 @@ import shutil
 import subprocess
 import time
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import cache
 from operator import itemgetter
 from pathlib import Path
@@ -30,6 +30,7 @@ from pathlib import Path
 from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..common.layout import RUNTIME
+from ..common.lazy_dataclass import dataclass
 from ..common.unit.name import APPLICATION_NAME
 from ..messages.errors import CtlError
 from ..messages.volumes import POOL_FOLDER, POOL_UNIT, StoredSnapshot, size_text

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 from collections.abc import Iterable
 from pathlib import Path
@@ -39,6 +40,11 @@ def output(*words: str) -> str:
     if done.returncode:
         raise CtlError(reason(done))
     return done.stdout
+
+
+def escape_glob(path: str) -> str:
+    """Return the pattern that matches only this path, for restic and du."""
+    return re.sub(r"[][*?\\]", r"\\\g<0>", path)
 
 
 def mesh_address() -> str:

@@ -23,12 +23,12 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
 from ..common import codec
 from ..common.atomic_file import write_atomic
+from ..common.lazy_dataclass import dataclass
 from ..common.unit.name import APPLICATION_NAME
 from ..messages import data_calls as calls
 from ..messages.commit_logs import RECEIVED, STREAMS_FOLDER, Server

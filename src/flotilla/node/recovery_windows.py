@@ -15,13 +15,14 @@ import math
 import shutil
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from itertools import groupby, takewhile, zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
 from ..common import codec
 from ..common.atomic_file import write_atomic
+from ..common.lazy_dataclass import dataclass
 from ..messages.errors import CtlError
 from ..messages.recovery_windows import RecoveryWindow
 from ..messages.times import time_text

@@ -9,10 +9,11 @@ import os
 import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import field
 from pathlib import Path
 
 from ..common.layout import RUNTIME
+from ..common.lazy_dataclass import dataclass
 from ..messages.errors import CtlError
 from ..messages.protection import without_credentials
 from ..messages.sftp import HOST_KEY_HINT, find_destination, list_host_keys

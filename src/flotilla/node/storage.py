@@ -41,9 +41,8 @@ from ..messages.volumes import (
     overlaps,
 )
 from . import pool
-from .dumps import escape_glob
 from .foreign_containers import describe_foreign
-from .programs import output, reason, run
+from .programs import escape_glob, output, reason, run
 from .required_volumes import release
 from .subfolders import MOUNTS
 

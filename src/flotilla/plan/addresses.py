@@ -11,10 +11,10 @@ at 127.0.0.1. A port of a service's own machine is tried where the service runs,
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
 from typing import NamedTuple
 
+from ..common.lazy_dataclass import dataclass
 from ..common.network import ApplicationNetwork, Route, has_metadata
 from ..messages.connections import Attempt
 from ..messages.releases import ClusterMachine, Release, StoredUnit

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
+from ..common.lazy_dataclass import dataclass
 from ..common.unit.file import runs_once
 from ..common.unit.name import expand
 from ..messages.data_calls import POSTGRES

@@ -10,8 +10,9 @@ and what its rollback would bring back.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from ..common.lazy_dataclass import dataclass
 from ..common.network import NO_NETWORK, ApplicationNetwork, Route, derive_lease_tag
 from ..common.unit.name import expand
 from ..messages.releases import SECTION, ClusterState, Release, ReleaseUnit, StoredUnit, certificates_group

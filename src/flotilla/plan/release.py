@@ -11,10 +11,11 @@ from __future__ import annotations
 import dataclasses
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import TypeVar
 
 from ..common import codec
+from ..common.lazy_dataclass import dataclass
 from ..common.network import DRAIN_SECONDS, ApplicationNetwork, Route
 from ..common.unit.file import requirements, runs_once
 from ..common.unit.name import expand

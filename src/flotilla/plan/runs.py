@@ -10,8 +10,8 @@ drains, failovers, backups and reboots go by those.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 
+from ..common.lazy_dataclass import dataclass
 from ..common.unit.claim import Claims
 from ..spec.replica import BY_PORTS, START_FIRST, STOP_FIRST
 from ..spec.service import Retries, Service

@@ -11,9 +11,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from fnmatch import fnmatchcase
 
+from ..common.lazy_dataclass import dataclass
 from ..messages.releases import Release
 from ..messages.secrets import SecretChange, find_placeholders
 from ..spec import order, secret_uses

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from urllib.parse import quote
 
 from ..common import codec
+from ..common.lazy_dataclass import dataclass
 from ..messages.releases import Release
 from ..messages.secrets import SECRET_NAME, VALUE_MAX, SecretChange, find_placeholders
 from ..spec import secret_uses

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any, TypeVar, cast
 
+from ..common.lazy_dataclass import dataclass
 from ..common.unit.records import REMOTE_TYPES
 
 T = TypeVar("T")

@@ -8,11 +8,12 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import lru_cache
 from typing import TypeVar
 
 from ..common import codec, protocol
+from ..common.lazy_dataclass import dataclass
 from ..common.unit.records import FILES
 from ..messages.errors import VersionError
 from ..messages.protection import without_credentials

@@ -14,9 +14,10 @@ import json
 import re
 import zlib
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import NamedTuple
 
+from ..common.lazy_dataclass import dataclass
 from ..common.unit.records import FILE_MAX
 
 FILE, FOLDER, LINK = "file", "folder", "link"

@@ -6,10 +6,10 @@
 
 from __future__ import annotations
 
-import dataclasses
 import re
 from collections.abc import Mapping, Sequence
 
+from ..common.lazy_dataclass import dataclass
 from .keys import key
 
 #: At most weekdays, date, time and zone: five fields are a line of cron. systemd has the last word.
@@ -31,7 +31,7 @@ def parse_duration(text: str, units: str = "smhdw") -> int | None:
     return int(match[1]) * _UNITS[match[2]] if match else None
 
 
-@dataclasses.dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class BackupSettings:
     """Where and when all data of the application are backed up, with restic."""
 
@@ -91,7 +91,7 @@ class BackupSettings:
         return 0 if self.keep == "forever" else parse_duration(self.keep, "hdw")
 
 
-@dataclasses.dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class VerifySettings:
     """How and when the standby copy and the newest backup are verified, by starting a clone of each."""
 

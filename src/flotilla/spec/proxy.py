@@ -14,6 +14,7 @@ import ipaddress
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
+from ..common.lazy_dataclass import dataclass
 from ..common.unit.name import APPLICATION_NAME
 from ..messages import lego_version
 from ..messages import route_syntax as syntax
@@ -34,7 +35,7 @@ HOST = re.compile(r"(?=.{1,120}$)[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([
 _PLAIN = re.compile(r"[^\s\"'%$\\-][^\s\"'%$\\]{0,500}")
 
 
-@dataclasses.dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Listen:
     """One port or host name of a proxy."""
 
@@ -132,7 +133,7 @@ class Listen:
         return bool(self.tls) and self.tls != SHARED
 
 
-@dataclasses.dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Acme:
     """The certificate authority of a proxy."""
 
@@ -160,7 +161,7 @@ class Acme:
     lego_sha256: str = key("The SHA-256 checksum of that archive.", default="")
 
 
-@dataclasses.dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Floating:
     """An address that goes to another machine of a proxy when its own fails."""
 
@@ -178,7 +179,7 @@ class Floating:
     )
 
 
-@dataclasses.dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Proxy:
     """An entry of ``service_proxies``."""
 

@@ -11,9 +11,10 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
 from ..common import codec
+from ..common.lazy_dataclass import dataclass
 from ..common.unit.records import FILES
 from .container import ContainerConfig
 from .project_files import ProjectFiles

@@ -6,9 +6,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from ..common import codec
+from ..common.lazy_dataclass import dataclass
 from ..messages.losses import Loss, LossKind
 from ..messages.origin import Checkout
 from ..messages.releases import Clone, ImagePin

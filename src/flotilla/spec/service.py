@@ -16,6 +16,7 @@ import re
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
 
+from ..common.lazy_dataclass import dataclass
 from ..common.network import DRAIN_SECONDS, ETCD_ENDPOINT
 from .container import ContainerConfig, merge_configs
 from .keys import key
@@ -42,7 +43,7 @@ class PathKind(StrEnum):
     """The same, but not all machines have it. They are asked again at each deployment."""
 
 
-@dataclasses.dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class File:
     """A file in the containers of a service."""
 
@@ -51,7 +52,7 @@ class File:
     mode: str = key("Its mode. It belongs to root.", default="0444", guard=True)
 
 
-@dataclasses.dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Health:
     """The health check of a service."""
 
@@ -85,7 +86,7 @@ class Health:
         )
 
 
-@dataclasses.dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Constraints:
     """Where the replicas of a service may run."""
 
@@ -111,7 +112,7 @@ class Constraints:
     )
 
 
-@dataclasses.dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Resources:
     """What each replica of a service may use."""
 
@@ -119,7 +120,7 @@ class Resources:
     cpus: float | None = key("CPUs, such as V(0.5).", default=None)
 
 
-@dataclasses.dataclass(frozen=True)
+@dataclass(frozen=True)
 class Retries:
     """How often a replica is restarted at ``most``. A run of ``window`` seconds begins the count anew; 0: a day."""
 
@@ -127,7 +128,7 @@ class Retries:
     window: int = 0
 
 
-@dataclasses.dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Service:
     """An entry of ``service_list``."""
 

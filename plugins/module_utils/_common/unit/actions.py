@@ -9,8 +9,8 @@ The module ``fleet_unit`` and the leader, which rolls out releases, make the req
 from __future__ import annotations
 
 import typing as t
-from dataclasses import dataclass
 
+from ..lazy_dataclass import dataclass
 from .file import Requirements, runs_once, serialize
 from .name import template_of
 from .option import UnitOption

@@ -6,8 +6,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import NamedTuple
+
+from ..lazy_dataclass import dataclass
 
 
 class Claim(NamedTuple):

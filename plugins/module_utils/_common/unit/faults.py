@@ -7,7 +7,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
+
+from ..lazy_dataclass import dataclass
 
 ENGINE, DISK, NETWORK, MEMORY, SYSTEMD = KINDS = "engine", "disk", "network", "memory", "systemd"
 #: Seconds after which a supervisor repeats its :class:`Health`.

@@ -16,9 +16,9 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
 from typing import cast
 
+from ..lazy_dataclass import dataclass
 from .claim import Claim
 from .faults import DISK, ENGINE, NETWORK
 from .glob import glob_match

@@ -10,11 +10,12 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 from ipaddress import IPv4Network
 
 from ...client.applications import Cluster
 from ...client.session import err
+from ...common.lazy_dataclass import dataclass
 from ...common.network import BRIDGE, READY, RESOLVER_PORT, STARTING, UNHEALTHY, NetworkService, names_for
 from ...deploy.reachability import connect, identify_firewalls
 from ...messages.connections import ANSWERED, FAILED, REFUSED, UNRESOLVED, Attempt, Result

@@ -14,9 +14,10 @@ import signal
 import time
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing, suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from ...common.journal import ID_FIELD, LAST_FIELD, NUMBER_FIELD, PIECE_BYTES, SERVICE_FIELD, UNIT_FIELD
+from ...common.lazy_dataclass import dataclass
 from ...common.unit.name import instance_of
 from ...messages import stream_calls as calls
 from ...messages.logs import PROXY, Line

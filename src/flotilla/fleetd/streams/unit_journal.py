@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import aclosing, closing
-from dataclasses import dataclass
 
 from ... import etcd as e
 from ...common import codec
+from ...common.lazy_dataclass import dataclass
 from ...messages import stream_calls as calls
 from ...runtime.link import Channel, GoneError, MachineCall, Open
 from ..cluster.remote_exec import Answer, Request, command, run

@@ -12,9 +12,9 @@ import posixpath
 import re
 import signal
 from collections.abc import Iterator
-from dataclasses import dataclass
 from pathlib import Path
 
+from ...common.lazy_dataclass import dataclass
 from ...messages.commit_logs import Server
 from .postgres_wal import format_position
 

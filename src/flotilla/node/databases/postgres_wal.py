@@ -16,11 +16,12 @@ import stat
 import struct
 import zlib
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import takewhile
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
+from ...common.lazy_dataclass import dataclass
 from ...messages.errors import CtlError
 from . import wal_records
 

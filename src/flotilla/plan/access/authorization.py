@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import chain
 
+from ...common.lazy_dataclass import dataclass
 from ...common.unit.records import FILES
 from ...messages.access import AccessList
 from ...messages.image_names import find_builder, is_kept_name

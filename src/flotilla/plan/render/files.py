@@ -9,8 +9,9 @@ import hashlib
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
+from ...common.lazy_dataclass import dataclass
 from ...common.network import certificate_file
 from ...common.unit.records import FILE_MAX
 from ...messages.releases import certificates_group
