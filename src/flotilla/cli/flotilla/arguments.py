@@ -256,7 +256,7 @@ def _add_restore(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--time",
         default="",
-        help="such as 3h or '2026-12-20 10:00': that second if PostgreSQL has a standby, else the last backup by then",
+        help="such as 3h or '2026-12-20 10:00': that second for PostgreSQL, else the last backup by then",
     )
     parser.add_argument(
         "--from",
