@@ -5,6 +5,8 @@
 """A pytest plugin for Molecule's testinfra verifier: the fixture ``cluster``. docs/molecule.md has examples.
 
 It is not below plugins/, where Ansible allows no import of pytest or testinfra.
+
+Methods that wait fail after 120 seconds, or after ``seconds=``.
 """
 
 from __future__ import annotations

@@ -1,8 +1,25 @@
 ---
-# Makes the cluster deploy a git repository whenever its branch changes; docs/from-git.md has all variables.
+# Makes the cluster deploy a git repository whenever its branch changes: docs/from-git.md.
 #   ansible-playbook -i INVENTORY flotilla.cluster.from_git -e repository=https://git.example/shop.git -e compose=compose.yaml
-#   ... -e playbook=deploy.yml    a playbook of the repository in place of a compose file, or -e quadlets=FOLDER
-#   ... -e git_state=absent       stops deploying; what was deployed stays
+#
+# compose, quadlets or playbook  in the repository: a compose file or its folder, a folder of Quadlets, or a playbook for hosts "machines"
+# service_application            the application's name, by default the repository's
+# git_branch                     by default main. Tags are never deployed
+# git_interval, git_timeout      seconds between polls (60), and that this playbook waits (1800)
+# git_token                      a token or password for https://. The URL may contain only a user name
+# git_key                        path of a read-only deploy key for ssh
+# git_known_hosts                path of the file with the server's host key (~/.ssh/known_hosts)
+# git_ca                         path of the certificate of the server's private CA
+# git_signers                    path of a file of allowed signers (see ssh-keygen), who must have signed a commit with ssh.
+#                                git:// and http:// need it
+# git_rollback                   allows one step to a commit that does not descend from the running one; the job's refusal names it
+# git_variables                  variables for the playbook, or with compose for role service, such as
+#                                {service_compose_variables: {DB_PASSWORD: ...}}. The cluster encrypts them
+# git_vault_password_file        path of the password for what the repository has encrypted with Ansible Vault
+# git_role                       admin lets a compose file do what a deployer may not, which gives root to whoever can push
+# git_state                      absent stops deploying; what was deployed stays
+#
+# Paths of credentials are relative to the current directory.
 - name: Check the inventory
   ansible.builtin.import_playbook: plays/require_hosts.yml
   vars:

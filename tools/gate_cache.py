@@ -2,7 +2,10 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What the gate keeps on this machine, outside git: a copy of the commit under test, and the suites' results."""
+"""What the gate keeps on this machine, outside git: a copy of the commit under test, and the suites' results.
+
+Its folder is ``/var/cache/flotilla/gate``, or ``FLOTILLA_GATE_CACHE``.
+"""
 
 import contextlib
 import dataclasses

@@ -1,6 +1,9 @@
 ---
 # PostgreSQL that loses no acknowledged row when a machine dies: three replicas under Patroni, one of them synchronous.
-# Services of this file reach the primary as db:5432, and others by "uses: [db=patroni-db]". docs/standby.md compares it with a standby.
+# Services of this file reach the primary as db:5432, and others by "uses: [db=patroni-db]". docs/postgresql.md compares it with a standby.
+# A commit returns when two machines have it. A drain or an update hands over at once; when the primary's machine dies, writes pause
+# for at least 20 seconds. If a machine is lost for good, run "flotilla volume rm --machine MACHINE patroni_data": its replica starts
+# elsewhere, and copies the primary.
 #   PG_PASSWORD=... PG_REPLICATION_PASSWORD=... flotilla up -f examples/patroni/compose.yaml
 name: patroni
 services:

@@ -3,7 +3,10 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 
 
-"""Encrypts and decrypts in the format of ansible-vault, with Ansible's filters ``vault`` and ``unvault``."""
+"""Encrypts and decrypts in the format of ansible-vault, with Ansible's filters ``vault`` and ``unvault``.
+
+It finds a run's vault passwords by a class that ansible-core does not document.
+"""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ from types import SimpleNamespace
 
 import pytest
 from api_server import Server
-from ctl_runner import F1, F2, F3, FLEET, PLAIN, ROOT, Ctl, killed, running
+from ctl_runner import F1, F2, F3, FLEET, PLAIN, Ctl, killed, running
 
 from flotilla.cli.fleetctl import machines, restart, show, watch
 from flotilla.cli.fleetctl.commands import COMMANDS
@@ -784,9 +784,8 @@ def test_each_command_has_an_example_that_parses(name: str) -> None:
     assert f"Example:\n  {example}\n" in command_help(name)
 
 
-def test_the_reference_names_the_fields_of_json() -> None:
-    text = (ROOT / "docs" / "fleetctl.md").read_text()
+def test_the_help_names_the_fields_of_json() -> None:
     for command in ("list-machines", "list-units", "list-unit-files", "rebalance"):
         [flag] = [flag for flag in COMMANDS[command].flags if flag.name == "fields"]
-        row = next(line for line in text.splitlines() if line.startswith(f"| `{command}` |"))
-        assert re.findall(r"`([a-z]+)`", row.partition("|")[2].partition("|")[2]) == flag.completes.split(",")
+        row = next(line for line in command_help(command).splitlines() if "--fields" in line)
+        assert set(flag.completes.split(",")) <= set(re.findall(r"[a-z]+", row))

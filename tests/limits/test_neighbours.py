@@ -1,7 +1,10 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""One application floods its machines, and hurts no other: ``make test-limits``. Each flood has an end of its own."""
+"""One application floods its machines, and hurts no other: ``make test-limits``. Each flood has an end of its own.
+
+Supervisors see their hosts' caps on memory and tasks in place of the figures of /proc.
+"""
 
 import contextlib
 import time

@@ -1,7 +1,11 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The limits of compose files and of files with variables. They are checked before docker compose reads any."""
+"""The limits of compose files and of files with variables. They are checked before docker compose reads any.
+
+A compose file is UTF-8, or UTF-16 with a byte order mark, and its lines may end with CR alone. Windows-1252 in ``.env``
+or an ``env_file`` is refused only if a service gets such a value.
+"""
 
 from __future__ import annotations
 

@@ -6,6 +6,8 @@
 fleetd refuses each loss that the request has not accepted by name. What a request says in so many words is no loss:
 the services of ``down``, of ``scale web=0``, or of the release that a rollback leaves. Nor is an edit of every day,
 such as another image or the end of a service without data. The leader's rollback of a failed release is no request.
+
+Give a new kind of loss an edit in the tests' ``edited_project.py``, for ``tests/fleet/test_random_edits.py``.
 """
 
 from __future__ import annotations

@@ -5,6 +5,12 @@
 
 It is a process of its own, flotilla-supervisor.service, so that a restart of fleetd interrupts no query for a name.
 Containers belong to the engine, and run on while it restarts.
+
+It uses docker's API, which podman has too; only pulls use the ``docker`` command, which knows the machine's logins. A
+unit's main process is a shell, in whose name the supervisor tells systemd that the replica is up.
+
+A fence needs neither the supervisor nor the engine: a container's id is written down before it starts, and the unit's
+last command kills its control group. A stopped container stays until etcd has its unit elsewhere, or not at all.
 """
 
 from .. import runtime  # noqa: F401 (it has to come before aiohttp)

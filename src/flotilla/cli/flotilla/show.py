@@ -1,7 +1,12 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The commands that only show: ps, stats, port, status, ls and history."""
+"""The commands that only show: ps, stats, port, status, ls and history.
+
+In ``history``, a release's state goes from deploying through monitoring to deployed, or to superseded if a later one
+takes over its watch. Otherwise it goes through rolling-back to rolled-back, or is failed if the rollback was switched
+off or has failed too.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,10 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Finds running servers of Redis and Valkey, and words the script that has one write its data to the disk."""
+"""Finds running servers of Redis and Valkey, and words the script that has one write its data to the disk.
+
+The password comes from ``--requirepass``, a ``.conf`` file in the command, or a variable such as ``REDIS_PASSWORD``.
+"""
 
 from __future__ import annotations
 

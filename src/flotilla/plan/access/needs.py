@@ -4,6 +4,12 @@
 """The list of the keys and values that a deployer may give, and the grant that each other one needs.
 
 A key that is not in ``RULES`` needs a grant of its own name. So a new key is refused until somebody adds it here.
+
+``host`` is for a route at port 80, or with TLS at 443, and ``port`` for any other published port; 0 is one that the
+engine chooses. ``network`` and ``volume`` are for names that do not begin with the application's, and for a volume that
+is on a machine already; ``service`` for ``uses`` or a route to another application. ``path`` allows exactly that path.
+``name`` is for one that could be another application's, and ``image`` for one that another has built, or pulls with the
+machines' login. ``grants.GIVES`` says what each gives away.
 """
 
 from __future__ import annotations
