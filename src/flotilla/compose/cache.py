@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Keeps what docker compose has printed, for the next run with the same program, files, words and environment.
 
-An answer may have passwords. It is encrypted with a digest of those inputs, so it is unreadable without them.
+An answer may have passwords, so it is kept only in a private folder in memory. A system without one keeps none.
 """
 
 from __future__ import annotations
@@ -18,15 +18,14 @@ from pathlib import Path
 from subprocess import CompletedProcess
 from typing import Any
 
-from ..client.private_folder import find_private_folder
+from ..client.private_folder import find_memory_folder
 from .install import ComposeError
 from .limits import read_file
 
 #: How many answers are kept.
 KEPT = 100
-_SALT_BYTES = 16
 #: What a file holds. It is part of each name, so that no version reads a file of another format.
-_FORMAT = b"status, output, errors"
+_FORMAT = "JSON: status, output, errors"
 #: The one failure that is kept. Files that require a secret of the cluster are first read without it, at each up.
 _LACKS_VARIABLE = "is missing a value"
 
@@ -53,42 +52,32 @@ def _read_input(path: str) -> bytes | str:
     return read_file(path)
 
 
-def _derive_key(program: str, call: object, paths: Iterable[str]) -> bytes | None:
+def _digest_inputs(program: str, call: object, paths: Iterable[str]) -> str | None:
     """Return a digest of all inputs; None if one of them cannot be known."""
     try:
         with open(program, "rb") as file:
             # a script, or the shim of a version manager, may run anything
             if file.read(2) == b"#!" or not os.path.basename(os.path.realpath(program)).startswith("docker-compose"):
                 return None
-        inputs = _describe_version(program), call, [(path, _read_input(path)) for path in sorted(paths)]
+        inputs = _FORMAT, _describe_version(program), call, [(path, _read_input(path)) for path in sorted(paths)]
     except (OSError, ValueError, ComposeError):  # docker compose says what is wrong
         return None
-    return hashlib.sha256(ascii(inputs).encode()).digest()
+    return hashlib.sha256(ascii(inputs).encode()).hexdigest()
 
 
-def _apply_keystream(key: bytes, salt: bytes, content: bytes) -> bytes:
-    """Return content encrypted, or decrypted. A library of ciphers would take much of the saved time to load."""
-    stream = hashlib.shake_256(key + salt).digest(len(content))
-    return (int.from_bytes(content) ^ int.from_bytes(stream)).to_bytes(len(content))
-
-
-def _load(path: Path, key: bytes) -> list[Any] | None:
-    with suppress(OSError):  # nothing is kept
-        stored = path.read_bytes()
-        content = _apply_keystream(key, stored[:_SALT_BYTES], stored[_SALT_BYTES:])
-        if content[:32] == hashlib.sha256(content[32:]).digest():
-            return list(json.loads(content[32:]))
+def _load(path: Path) -> list[Any] | None:
+    with suppress(OSError, ValueError):  # nothing is kept
+        return list(json.loads(path.read_bytes()))
     return None
 
 
-def _store(path: Path, key: bytes, outputs: Sequence[object]) -> None:
+def _store(path: Path, outputs: Sequence[object]) -> None:
     from ..common.atomic_file import write_atomic  # it takes long to load
 
-    salt, content = os.urandom(_SALT_BYTES), json.dumps(outputs).encode()
     with suppress(OSError):  # the next command runs docker compose again
         for old in sorted(path.parent.iterdir(), key=os.path.getmtime, reverse=True)[KEPT - 1 :]:
             old.unlink()
-        write_atomic(path, salt + _apply_keystream(key, salt, hashlib.sha256(content).digest() + content), 0o600)
+        write_atomic(path, json.dumps(outputs), 0o600)
 
 
 def run_once(
@@ -105,14 +94,13 @@ def run_once(
     :param paths: of all files that it may read or look for
     """
     call, versions = (words, text, sorted(environment.items())), [*map(_describe_version, paths)]
-    if not (key := _derive_key(words[0], call, paths)) or not (folder := find_private_folder("compose")):
+    if not (folder := find_memory_folder("compose")) or not (digest := _digest_inputs(words[0], call, paths)):
         return run()
-    path = Path(folder, hashlib.sha256(_FORMAT + key).hexdigest())
-    if outputs := _load(path, key):
+    if outputs := _load(path := Path(folder, digest)):
         return CompletedProcess(words, *outputs)
     done = run()
     # a file that was saved meanwhile may have been read in either version
-    is_same = versions == [*map(_describe_version, paths)] and key == _derive_key(words[0], call, paths)
+    is_same = versions == [*map(_describe_version, paths)] and digest == _digest_inputs(words[0], call, paths)
     if is_same and (not done.returncode or _LACKS_VARIABLE in done.stderr):
-        _store(path, key, [done.returncode, done.stdout, done.stderr])
+        _store(path, [done.returncode, done.stdout, done.stderr])
     return done

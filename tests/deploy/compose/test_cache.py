@@ -5,15 +5,17 @@
 
 import os
 import shutil
+import tempfile
 import threading
+from pathlib import Path
 
 import pytest
 
+from flotilla.client import private_folder
 from flotilla.compose import cache, program
 from flotilla.compose.config import Selection, read_config
 from flotilla.compose.install import ComposeError
 
-PASSWORD = "correct-horse-battery"
 FILES = {
     "compose.yaml": """
         include: [part/compose.yaml]
@@ -25,7 +27,7 @@ FILES = {
           extra: {image: a, profiles: [extra]}
     """,
     ".env": "DOT=old",
-    "web.env": f"WEB=old\nPASSWORD={PASSWORD}",
+    "web.env": "WEB=old",
     "base/base.yaml": "services: {base: {image: old, env_file: base.env}}",
     "base/base.env": "BASE=old",
     "part/compose.yaml": "services: {part: {image: 'old:${TAG}', env_file: part.env}}",
@@ -53,7 +55,7 @@ class Project:
 
 @pytest.fixture
 def kept(tmp_path_factory, monkeypatch):
-    monkeypatch.setattr(cache, "find_private_folder", lambda _purpose: str(folder))
+    monkeypatch.setattr(cache, "find_memory_folder", lambda _purpose: str(folder))
     folder = tmp_path_factory.mktemp("kept")
     return folder
 
@@ -88,12 +90,22 @@ def test_each_input_counts_and_nothing_else(project, monkeypatch):
     assert project.count_starts() == 0
 
 
-def test_no_value_is_readable_and_damage_is_noticed(project, kept, monkeypatch):
-    monkeypatch.setenv("PASSED", PASSWORD)
-    assert (model := project.read()).count(PASSWORD) == 2
+def test_answers_are_kept_in_memory_or_not_at_all(project, monkeypatch):
+    monkeypatch.setattr(cache, "find_memory_folder", private_folder.find_memory_folder)
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as disk, tempfile.TemporaryDirectory(dir="/dev/shm") as memory:
+        monkeypatch.setenv("XDG_RUNTIME_DIR", disk)
+        monkeypatch.setattr(private_folder, "_SHARED_MEMORY", disk)
+        assert [project.count_starts(), project.count_starts()] == [1, 1]
+        monkeypatch.setattr(private_folder, "_SHARED_MEMORY", memory)
+        assert [project.count_starts(), project.count_starts()] == [1, 0]
+        assert os.listdir(disk) == []
+        assert sorted(path.stat().st_mode & 0o777 for path in Path(memory).rglob("*")) == [0o600, 0o700, 0o700]
+
+
+def test_damage_is_noticed(project, kept):
+    model = project.read()
     (path,) = kept.iterdir()
     content = path.read_bytes()
-    assert PASSWORD.encode() not in content
     for damaged in (content[:-1], b""):
         path.write_bytes(damaged)
         assert (project.count_starts(), project.read()) == (1, model)
