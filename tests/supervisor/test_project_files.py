@@ -105,6 +105,48 @@ def test_a_conflict_changes_nothing_until_overwriting_is_allowed(machine: Machin
     assert kept.name in said
 
 
+POSTGRES = {"pg/PG_VERSION": "17", "pg/global/pg_control": "1", "pg/base/1": "1", "pg/postgresql.conf": "1"}
+DATABASES = {**POSTGRES, "app.db": "1", "appendonlydir/1.aof": "1"}
+
+
+@pytest.mark.parametrize("overwrites", [False, True])
+@pytest.mark.parametrize(
+    ("container", "project"),
+    [
+        ({"pg/global/pg_control": "x"}, {"pg/base/2": "2"}),
+        ({"pg/base/3": "x"}, {"pg/base/1": "2", "pg/global/pg_control": "2"}),
+        ({"appendonlydir/1.aof": "x"}, {"appendonlydir/2.aof": "2"}),
+        ({"app.db": "x"}, {"app.db-wal": "2"}),
+        ({"0": "x", "app.db-wal": "x", "z": "x"}, {"app.db": "2"}),
+    ],
+)
+def test_files_of_two_databases_never_mix(machine: Machine, container: Edits, project: Edits, overwrites: bool) -> None:
+    machine.up(DATABASES)
+    edit(machine.data, container)
+    before = read(machine.data)
+    with pytest.raises(OSError, match="belongs to a database that a container has written to"):
+        machine.up(project, overwrites=overwrites)
+    (machine.folder / RECORD).unlink()  # after a move the service has to start, also for a second time
+    for _start in range(2):
+        machine.up({}, may_go_back=True, overwrites=overwrites)
+        assert read(machine.data) == before
+
+
+def test_settings_arrive_beside_a_database_and_its_removal_from_the_project_leaves_it_whole(machine: Machine) -> None:
+    machine.up(DATABASES)
+    edit(machine.data, written := {"pg/global/pg_control": "x", "appendonlydir/1.aof": "x", "app.db-wal": "x"})
+    machine.up(edits := {"pg/postgresql.conf": "2", "a": "2"})
+    machine.up({"pg": None, "pg/.gitkeep": "", "app.db": None, "appendonlydir": None})
+    assert read(machine.data) == {**FIRST, **DATABASES, **written, **edits, "pg/.gitkeep": ""}
+
+
+def test_a_database_that_was_only_read_takes_edits(machine: Machine) -> None:
+    machine.up(DATABASES)
+    edit(machine.data, {"app.db-wal": "", "app.db-shm": "x"})
+    machine.up(edits := {"app.db": "2", "pg/base/2": "2"})
+    assert edits.items() <= read(machine.data).items()
+
+
 def test_the_version_before_starts_with_what_the_failed_one_has_written(machine: Machine) -> None:
     machine.up({"a": "2", "deep/b": "2"})
     edit(machine.data, {"a": "x"})

@@ -9,7 +9,7 @@ Locks would not tell: PostgreSQL and Redis take none, and a server that does kee
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from itertools import islice
 from pathlib import Path
 
@@ -54,3 +54,14 @@ def walk_folders(top: Path) -> Iterator[tuple[Path, str]]:
 def find_databases(top: Path) -> dict[str, str]:
     """Map the relative path of each folder with a database to its kind. Raises OSError."""
     return {str(folder.relative_to(top)): kind for folder, kind in walk_folders(top) if kind}
+
+
+def find_listed_databases(paths: Collection[str]) -> set[str]:
+    """Return the files and folders that are each a whole database, among the relative paths of a tree. Pure."""
+    found = set()
+    for kind, first, *others in _SIGNATURES:
+        for path in (path for path in paths if path == first or path.endswith(f"/{first}")):
+            folder = path.removesuffix(first)
+            if all(folder + other in paths for other in others):
+                found.add(path if kind == "Redis" else folder.rstrip("/"))  # Redis shares its folder with anything
+    return found

@@ -12,9 +12,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
-from ...spec.project_files import FOLDER, Stat
+from ...node.databases.signatures import find_listed_databases
+from ...spec.project_files import FILE, FOLDER, Stat
 
 Listing = Mapping[str, Stat]
+#: What SQLite adds to the name of a database for the files with its unfinished changes.
+_JOURNALS = ("-wal", "-journal")
+#: The files in a database's folder that people write.
+_SETTINGS = (".conf", ".cnf", ".ini", ".yml", ".yaml", ".crt", ".key", ".pem", ".gitkeep", ".keep", ".gitignore")
 
 
 @dataclass
@@ -22,12 +27,14 @@ class Merge:
     """The steps, in the order of these fields.
 
     :ivar conflicts: what a container has made or changed, and is in the way of ``write``
+    :ivar mixed: the paths of ``write`` that would put files of the project's database into a container's
     :ivar remove: what the project no longer has, the innermost first
     :ivar write: new content, each folder before what it holds
     :ivar adjust: new modes and owners
     """
 
     conflicts: list[str] = field(default_factory=list)
+    mixed: list[str] = field(default_factory=list)
     remove: list[str] = field(default_factory=list)
     write: dict[str, Stat] = field(default_factory=dict)
     adjust: dict[str, Stat] = field(default_factory=dict)
@@ -51,6 +58,28 @@ def list_written(base: Listing, present: Listing) -> set[str]:
     """
     changed = (path for path in {*base, *present} if not is_same(base.get(path), present.get(path)))
     return {path for path in changed if path in base or present[path].kind != FOLDER}
+
+
+def list_journals(listing: Listing) -> dict[str, Stat]:
+    """Return the paths at which the files of a listing would have journals, if they were databases of SQLite."""
+    return {path + end: Stat(FILE) for path, one in listing.items() if one.kind == FILE for end in _JOURNALS}
+
+
+def _list_in_written_databases(project: Listing, present: Listing, written: set[str]) -> set[str]:
+    """Return the project's paths that belong to a database of which a container has written any file."""
+    folders = find_listed_databases(project)
+    folders &= written | {parent for path in written for parent in list_parents(path)}
+    found = {path for path in project if folders and not folders.isdisjoint([path, *list_parents(path)])}
+    for path in (path for path, one in project.items() if one.kind == FILE):
+        # a mere reader leaves an empty journal
+        journals = [
+            name
+            for name in (path + end for end in _JOURNALS)
+            if any(name in listing and listing[name].size for listing in (project, present))
+        ]
+        if journals and not written.isdisjoint([path, *journals]):
+            found |= {path, *journals}
+    return found
 
 
 def _list_removed(base: Listing, wanted: Listing, present: Listing, used: set[str]) -> list[str]:
@@ -82,7 +111,8 @@ def plan_merge(base: Listing, wanted: Listing, present: Listing) -> Merge:
     used = written | {parent for path in written for parent in list_parents(path)}
     edited = {path for path, new in wanted.items() if not is_same(new, base.get(path))}
     edited |= {parent for path in edited for parent in list_parents(path)}
-    merge = Merge(remove=_list_removed(base, wanted, present, used))
+    whole = _list_in_written_databases({**base, **wanted}, present, written)
+    merge = Merge(remove=[path for path in _list_removed(base, wanted, present, used) if path not in whole])
     for path, new in wanted.items():
         now = present.get(path)
         final = _choose_attributes(base.get(path), new, now, path in used)
@@ -91,4 +121,6 @@ def plan_merge(base: Listing, wanted: Listing, present: Listing) -> Merge:
             merge.conflicts += [path] if now and path in used else []
         elif now and now.kind == new.kind and (now.mode, now.uid, now.gid) != (final.mode, final.uid, final.gid):
             merge.adjust[path] = final
+    shared = _list_in_written_databases(wanted, present, written)
+    merge.mixed = [path for path in merge.write if path in shared and not path.endswith(_SETTINGS)]
     return merge

@@ -17,7 +17,7 @@ from pathlib import Path
 from ...common.atomic_file import write_atomic
 from ...spec.project_files import FILE, FOLDER, ProjectFiles, Stat, unpack
 from .folder import Folder, read_stamp, write_stamp
-from .merge import Listing, Merge, is_same, list_parents, list_written, plan_merge
+from .merge import Listing, Merge, is_same, list_journals, list_parents, list_written, plan_merge
 
 RECORD = "flotilla-files.json"
 
@@ -96,7 +96,7 @@ class ProjectVolume:
         """Return the steps to a new version. Raises OSError if an edit would replace what a container has written."""
         record, version, stamp = known or Record(), name_version(files), read_stamp(self._folder.root)
         wanted, contents = read_archive(files)
-        present = self._folder.scan([record.base, wanted], record.mount_points)
+        present = self._folder.scan([record.base, wanted, list_journals(wanted)], record.mount_points)
         base, held = dict(record.base), set(record.held)
         # A move, a failover or a restore has brought these data. Their service has to start, whatever they hold.
         has_arrived = not known or bool(record.version and stamp not in ("", record.version))
@@ -110,21 +110,27 @@ class ProjectVolume:
             base, held = {path: one for path, one in base.items() if path not in held}, set()
         base |= {path: present[path] for path in self._folder.untouched if not is_same(base.get(path), present[path])}
         merge = plan_merge(base, wanted, present)
-        kept = [path for path in merge.conflicts if not (files.overwrites and present[path].kind == FILE)]
-        if kept and not (has_arrived or (may_go_back and version == record.previous)):
+        conflicts = sorted({*merge.conflicts} - {*merge.mixed})
+        kept = [path for path in conflicts if not (files.overwrites and present[path].kind == FILE)]
+        may_refuse = not (has_arrived or (may_go_back and version == record.previous))
+        if merge.mixed and may_refuse and version != record.version:
+            raise OSError(
+                f"{_show(files, merge.mixed)} was edited in the project, and belongs to a database that a container has"
+                " written to: move your own database out of that folder; the container's then stays whole"
+            )
+        if kept and may_refuse:
             other = "remove it in the container" if files.overwrites else "allow it with overwrite_files in x-flotilla"
             raise OSError(
                 f"{_show(files, kept)} was edited in the project, and would replace what a container has written: undo"
                 f" the edit, take that version with 'flotilla volume cp {files.volume}: DIR', or {other}"
             )
-        merge.write = {
-            path: one for path, one in merge.write.items() if {*kept}.isdisjoint([path, *list_parents(path)])
-        }
+        spared = {*kept, *merge.mixed}
+        merge.write = {path: one for path, one in merge.write.items() if spared.isdisjoint([path, *list_parents(path)])}
         differing = (
             path for path in wanted if path not in merge.write and not is_same(wanted[path], present.get(path))
         )
         previous = record.previous if record.version in ("", version) else record.version
-        after = Record(version, previous, wanted, sorted({*held, *kept}.intersection(differing)), record.mount_points)
+        after = Record(version, previous, wanted, sorted({*held, *spared}.intersection(differing)), record.mount_points)
         return _Delivery(replace(record, base=base), after, present, merge, contents)
 
     def check(self, files: ProjectFiles) -> None:
