@@ -80,25 +80,25 @@ def open_tunnel(lab: Lab, path: Path) -> Iterator[None]:
             ssh.terminate()
 
 
+def build_command(lab: Lab) -> list[str]:
+    """Return the words of flotilla, by way of the last machine."""
+    way = [f"--cluster={lab.folder}/pki/fleetctl.conf", f"--tunnel={lab.address(lab.hosts[2])}"]
+    return [str(PROGRAMS / "flotilla"), *way, "-p", "shop"]
+
+
 def measure_commands(project: Project) -> bool:
-    """Time ps, logs, exec and a long log."""
-    web = script(f"seq 100; {IDLE}")
-    # journald drops what is beyond 10,000 lines in 30 seconds
-    busy = script(f"for i in $(seq 12); do seq $i 12 {LINES} | sed 's/^/GET a page 200 /'; sleep 16; done; {IDLE}")
-    project.describe({"web": web, "busy": busy})
+    """Time ps, logs and exec."""
+    project.describe({"web": (web := script(f"seq 100; {IDLE}"))})
     project.up()
     program = (docker_compose.folder() / "docker-compose").read_bytes()
     subprocess.run([*project.lab.ssh(project.host), "install /dev/stdin /root/compose"], input=program, check=True)
     project.lab.on(project.host, "cat >/root/compose.yaml", stdin=json.dumps({"services": {"web": web}}))
     compose = ["/root/compose", "-p", "plain", "-f", "/root/compose.yaml"]
     project.on(shlex.join([*compose, "up", "--detach"]))
-    journal = ["journalctl", "--quiet", "--unit=shop-busy@1.service"]
-    wait("all lines", 400, lambda: time_command(journal, project, 1)[1] >= LINES, pause=10)
     with open_tunnel(project.lab, path := project.folder / "api"):
         floor = time_command([sys.executable, "-c", _EMPTY_REQUEST, str(path)])[0]
     print(f"floor, Python and one request: {floor:.3f} s")
-    way = [f"--cluster={project.lab.folder}/pki/fleetctl.conf", f"--tunnel={project.lab.address(project.lab.hosts[2])}"]
-    flotilla = [str(PROGRAMS / "flotilla"), *way, "-p", "shop"]
+    flotilla = build_command(project.lab)
     print(f"the first ps, which logs in: {time_command([*flotilla, 'ps'], tries=1)[0]:.3f} s")
     met = [
         report(
@@ -108,10 +108,21 @@ def measure_commands(project: Project) -> bool:
         )
         for words, goal in (("ps", 3), ("logs web", 4), ("exec -T web true", 3))
     ]
-    seconds, lines = time_command([*flotilla, "logs", "--tail=all", "busy"], tries=3)
-    assert lines >= LINES, lines
     project.on(shlex.join([*compose, "down"]))
-    return report(f"{lines} lines", seconds, time_command(journal, project, 3)[0], 3) and all(met)
+    return all(met)
+
+
+def measure_long_log(project: Project) -> bool:
+    """Time a long log beside journalctl."""
+    # journald drops what is beyond 10,000 lines in 30 seconds
+    busy = script(f"for i in $(seq 12); do seq $i 12 {LINES} | sed 's/^/GET a page 200 /'; sleep 16; done; {IDLE}")
+    project.describe({"busy": busy})
+    project.up()
+    journal = ["journalctl", "--quiet", "--unit=shop-busy@1.service"]
+    wait("all lines", 400, lambda: time_command(journal, project, 1)[1] >= LINES, pause=10)
+    seconds, lines = time_command([*build_command(project.lab), "logs", "--tail=all", "busy"], tries=3)
+    assert lines >= LINES, lines
+    return report(f"{lines} lines", seconds, time_command(journal, project, 3)[0], 3)
 
 
 def deploy_server(project: Project, version: int, failing: int) -> tuple[bool, float]:
@@ -171,7 +182,7 @@ def measure_memory(project: Project) -> bool:
     return report("memory of fleetd and supervisor", restart_with(full), without, 1.15, "MiB")
 
 
-PARTS = {"commands": measure_commands, "releases": measure_releases, "memory": measure_memory}
+PARTS = {"commands": measure_commands, "log": measure_long_log, "releases": measure_releases, "memory": measure_memory}
 
 
 def main() -> int:
