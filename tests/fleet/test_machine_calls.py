@@ -86,9 +86,18 @@ async def test_silence_is_not_health(socket: Path, monkeypatch: pytest.MonkeyPat
         assert await remote_exec._answer_in_fleetd(HEALTH) == silent
 
 
-async def test_images_are_inspected_by_the_supervisor_unless_it_fails_or_others_travel_along(socket, monkeypatch):
+@pytest.mark.parametrize(
+    "asked",
+    [
+        [calls.InspectImages(("a",))],
+        [calls.FetchImages(()), calls.InspectImages(("a",))],
+        [calls.ListResources()],
+        [calls.ListResources(), calls.ProbeFirewall("a")],
+    ],
+)
+async def test_the_supervisor_answers_a_deployment_unless_it_fails_or_others_travel_along(socket, monkeypatch, asked):
     monkeypatch.setattr(supervisor_client, "QUICK_SECONDS", 0.5)
-    request = MachineRequest.of(calls.InspectImages(("a",)))
+    request = MachineRequest.of(*asked)
     report = MachineReport().with_result(calls.InspectImages, {"a": Image("1f")})
     assert await remote_exec._answer_in_fleetd(request) is None
     async with await start_supervisor(socket, json.dumps(codec.encode(report)).encode() + b"\n"):
@@ -100,8 +109,8 @@ async def test_images_are_inspected_by_the_supervisor_unless_it_fails_or_others_
 
 
 async def test_fleetd_leaves_the_other_calls_to_the_process(socket: Path) -> None:
-    others = (kind for kind in calls.CALLS.values() if not kind.by_fleetd and kind is not calls.InspectImages)
+    passed_on = (calls.InspectImages, calls.ListResources)
+    others = (kind for kind in calls.CALLS.values() if not kind.by_fleetd and kind not in passed_on)
     async with await start_supervisor(socket, b'{"volumes": ["data"]}\n'):
-        assert await remote_exec._answer_in_fleetd(MachineRequest.of(calls.ListResources())) is None
         for kind in others:
             assert await remote_exec._answer_in_fleetd(MachineRequest.of(object.__new__(kind))) is None, kind

@@ -11,13 +11,23 @@ from dataclasses import replace
 
 from ..common.network import READY
 from ..messages.connections import FAILED, Attempt, Result
-from ..messages.machine_calls import Connect, IdentifyFirewall, InspectImages, ListPorts
+from ..messages.image_names import kept_name
+from ..messages.machine_calls import (
+    Connect,
+    FetchImages,
+    IdentifyFirewall,
+    InspectImages,
+    ListPorts,
+    ListResources,
+    ProbeFirewall,
+)
 from ..messages.machine_requests import MachineReport, MachineRequest
 from .engine import Engine
-from .network import attempts, firewall
+from .network import attempts, firewall, kernel
 from .network.leases import Lease
 from .network.view import View
 from .readiness import list_ports
+from .resources import list_resources
 
 
 def _find_container(leases: Collection[Lease], service: str) -> Lease | None:
@@ -45,7 +55,7 @@ async def _list_ports(services: Collection[str], leases: Collection[Lease]) -> d
 
 
 async def answer(request: MachineRequest, view: View, leases: Collection[Lease], engine: Engine) -> MachineReport:
-    """Return this machine's report. Raises OSError, and ValueError for a call that is not for the supervisor."""
+    """Return this machine's report. Raises OSError, and ValueError for calls that need the program ``node``."""
     match request.calls:
         case [Connect(wanted)]:
             own = (_make(one, index, view, leases) for index, one in enumerate(wanted) if one.machine == view.machine)
@@ -54,6 +64,15 @@ async def answer(request: MachineRequest, view: View, leases: Collection[Lease],
             return MachineReport().with_result(ListPorts, await _list_ports(services, leases))
         case [InspectImages(names)]:
             return MachineReport().with_result(InspectImages, await engine.inspect_images(names))
+        case [FetchImages(fetches), InspectImages(names)]:
+            found = await engine.inspect_images(names)
+            if all(kept_name(one.name) in found for one in fetches):  # so there is nothing to fetch or to tag
+                return MachineReport().with_result(FetchImages, 0).with_result(InspectImages, found)
+        case [ListResources(folders=())]:
+            return MachineReport().with_result(ListResources, await list_resources(engine))
+        case [ListResources(folders=()), ProbeFirewall()] if not await kernel.has_foreign_firewall():
+            report = MachineReport().with_result(ListResources, await list_resources(engine))
+            return report.with_result(ProbeFirewall, False)
         case [IdentifyFirewall()]:
             return MachineReport().with_result(IdentifyFirewall, await firewall.identify())
     raise ValueError(f"the supervisor does not answer the calls {', '.join(call.name for call in request.calls)}")

@@ -34,10 +34,13 @@ from ...messages.data_calls import ReadPromise, ReadSecrets, SaveRelease
 from ...messages.database_calls import SetPassword
 from ...messages.machine_calls import (
     Connect,
+    FetchImages,
     IdentifyFirewall,
     InspectImages,
     ListPorts,
+    ListResources,
     ListUnhealthyUnits,
+    ProbeFirewall,
     ReportNetwork,
     decode_report,
     decode_request,
@@ -183,7 +186,12 @@ async def _answer_in_fleetd(request: MachineRequest) -> MachineReport | None:
             return MachineReport().with_result(ReportNetwork, await supervisor_client.report())
         case [Connect() | ListPorts() | IdentifyFirewall()]:
             return await supervisor_client.pass_on(request)
-        case [InspectImages()]:  # each deployment asks it of each machine
+        case (
+            [InspectImages()]
+            | [FetchImages(), InspectImages()]
+            | [ListResources()]
+            | [ListResources(), ProbeFirewall()]
+        ):  # a deployment asks these of each machine, whose supervisor mostly knows the answer
             return await supervisor_client.try_passing_on(request)
         case [ListUnhealthyUnits()]:
             if health := await supervisor_client.read_health():
