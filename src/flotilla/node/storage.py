@@ -269,9 +269,10 @@ class Storage:
         output("sync", str(file), str(file.parent))
 
     def forget(self) -> None:
-        """Remove its marker."""
+        """Remove its marker, and let units start without it."""
         if file := self._marker_file():
             file.unlink(missing_ok=True)
+        release(self.name)
 
     def retire(self) -> None:
         """Note that the files of a folder are out of date, so that no earlier record can start a unit on them."""
@@ -310,7 +311,6 @@ class Storage:
             output("docker", "volume", "rm", "--", self.name)
         self.forget()
         _entry_file(self.name).unlink(missing_ok=True)
-        release(self.name)
         if not is_folder(self.name):
             for settings in Path(SETTINGS_FOLDER).glob(f"*/{self.name}.conf"):  # later data must not wait for its log
                 settings.unlink(missing_ok=True)

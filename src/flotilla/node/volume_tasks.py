@@ -198,7 +198,7 @@ def check(call: calls.CheckVolumes) -> None:
             require_current(storage, record.generation, record.application)
             if (marker := confirm_marker(storage.marker(), record)) != storage.marker():
                 storage.mark(marker)
-            if call.unit and storage.is_plain and not is_folder(record.name):
+            if call.unit and storage.is_plain:
                 required_volumes.require(call.unit, record.name, str(storage.entry))
 
 

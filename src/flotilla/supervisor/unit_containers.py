@@ -16,6 +16,7 @@ from typing import Any
 
 from ..common import codec
 from ..common.atomic_file import write_atomic
+from ..messages.volumes import covers, is_folder
 from ..node import required_volumes
 from ..spec.replica import ReplicaSpec
 from . import host, logs
@@ -23,6 +24,7 @@ from .calls import Call
 from .containers import is_alive
 from .factory import Factory
 from .inspection import Inspection
+from .standby_mount import read_needs
 
 log = logging.getLogger(__name__)
 #: Seconds for which the last output of a container is waited for, and how often while its copy makes progress.
@@ -161,6 +163,9 @@ class UnitContainers:
                 (self.folder / "running" / container.id).write_text(f"{container.pid} {container.stop_signal:d}\n")
             for mount in (one for one in container.mounts if one.volume):
                 required_volumes.require(self.unit, mount.volume, mount.source)
+            for folder in filter(is_folder, read_needs(self.unit).data):
+                if any(covers(folder, mount.source) for mount in container.mounts):  # others are of its neighbours
+                    required_volumes.require(self.unit, folder, str(host.locate(folder)))
         self._copy_output(container)
         return container
 

@@ -15,6 +15,7 @@ from ... import etcd as e
 from ...common.unit.file import requirements, runs_once
 from ...common.unit.resources import data_of
 from ...messages.machine_requests import MachineRequest
+from ...messages.required_entries import name_entry
 from ...messages.volume_calls import CheckVolumes
 from ...messages.volumes import overlaps
 from ...store.keys import Keys
@@ -63,7 +64,7 @@ class VolumeGuard:
 
     def forget(self, name: str) -> None:
         """Require no volume of a unit any more."""
-        shutil.rmtree(self._required / name, ignore_errors=True)  # it holds only links, and most units have none
+        shutil.rmtree(self._required / name, ignore_errors=True)  # it holds no data, and most units have none
 
     async def _check(self, want: Assignment) -> None:
         needs = requirements(want.name, want.options)
@@ -77,7 +78,7 @@ class VolumeGuard:
         records = (decode_volume(kv.key, self._machine_id, kv.key.removeprefix(prefix), kv.value) for kv in kvs)
         used = tuple(one.identity for one in records if one.used and any(overlaps(one.name, name) for name in names))
         (folder := self._required / want.name).mkdir(parents=True, exist_ok=True)
-        for link in {*folder.glob("[!.]*")} - {folder / one.name for one in used}:  # its record was removed
+        for link in {*folder.glob("[!.]*")} - {folder / name_entry(one.name) for one in used}:  # its record was removed
             link.unlink(missing_ok=True)
         if used and (report := await self.ask(MachineRequest.of(CheckVolumes(used, want.name)))).failure:
             raise NotUpError("; ".join(report.errors) or f"its volumes cannot be checked: {report.unreachable}")
