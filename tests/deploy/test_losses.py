@@ -155,6 +155,13 @@ def test_the_command_misses_what_only_a_playbook_has() -> None:
     assert Checkout(origin).list_lacking(earlier) == []
 
 
+def test_the_command_is_refused_what_a_playbook_has_added(tmp_path: Path) -> None:
+    command = write(tmp_path / "shop", base=BASE)
+    proxies = [{"name": "front", "listen": [SITE]}]
+    first = deploy(replace(command, is_command=False, services=[{**WEB, "name": "worker"}], proxies=proxies))
+    assert list_refused(command, first) == ["service:worker", "route:shop.example"]
+
+
 def test_another_project_in_a_folder_of_the_same_name_needs_a_name(tmp_path: Path) -> None:
     first = deploy(write(tmp_path / "wiki/deploy", compose="services: {wiki: {image: wiki}, db: {image: db}}"))
     blog = write(tmp_path / "blog/deploy", compose="services: {blog: {image: blog}, db: {image: db}}")
