@@ -168,7 +168,7 @@ class ActionModule(ActionBase):
             plan = cluster.plan_cluster(hosts, disk, asked["roles"], current, options, left_out)
             problems = plan.problems or disk.unkept([*plan.creates, *disk.new_passwords])
             if asked["refuse"] and not problems:
-                problems = check_releases(plan, asked["first_boot"])
+                problems = disk.find_exposed() or check_releases(plan, asked["first_boot"])
             # A play that only reports has not checked that no host has other secrets.
             if asked["refuse"] and not problems:
                 disk.refresh()

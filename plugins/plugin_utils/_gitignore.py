@@ -11,6 +11,7 @@ import fcntl
 import fnmatch
 import os
 import re
+import subprocess
 import typing as t
 
 BEGIN = "# BEGIN flotilla.cluster: git ignores these files unless they are encrypted. Plays rewrite this block.\n"
@@ -57,3 +58,21 @@ def update(folder: str, patterns: t.Iterable[str], visible: t.Callable[[], t.Ite
             stream.seek(0)
             stream.write(after)
             stream.truncate()
+
+
+def list_once_containing(folder: str, names: t.Iterable[str], texts: t.Iterable[str]) -> list[str]:
+    """Return the tracked files among these of a folder that have one of some texts in git's index or its history."""
+
+    def git(*words: str) -> str:
+        command = ["git", "-C", folder, "--literal-pathspecs", *words]
+        try:  # it fails outside of a repository
+            return os.fsdecode(subprocess.run(command, capture_output=True, check=False).stdout)
+        except FileNotFoundError:  # without git nothing is committed from here
+            return ""
+
+    pattern = "|".join(text.replace("$", "[$]") for text in texts)
+    return [
+        name
+        for name in sorted({*names}.intersection(git("ls-files", "-z").split("\0")))
+        if git("grep", "--cached", "-lE", "-e", pattern, "--", name) or git("log", "-1", f"-G{pattern}", "--", name)
+    ]

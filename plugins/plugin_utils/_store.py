@@ -193,6 +193,17 @@ class Store:
         ]
         return {path: _is_encrypted(path) for path in paths if _is_secret(path) and os.path.isfile(path)}
 
+    def list_exposed(self) -> list[str]:
+        """Return the secrets that were decrypted by hand while git tracks them, which no .gitignore hides."""
+        plain = [path for path, is_encrypted in self.secret_files().items() if not is_encrypted]
+        headers = (VAULT_HEADER.decode(), ENCRYPTED_KEY.decode())
+        return [
+            os.path.join(folder, name)
+            for folder in self._patterns
+            if (names := [os.path.basename(path) for path in plain if os.path.dirname(path) == folder])
+            for name in _gitignore.list_once_containing(folder, names, headers)
+        ]
+
     # --- encrypting ---
 
     def password_for(self, path: str) -> Password | None:

@@ -176,6 +176,15 @@ class Disk:
                 refused.setdefault(why, []).append(path)
         return [f"this play has to create or replace {', '.join(paths)}, but {why}" for why, paths in refused.items()]
 
+    def find_exposed(self) -> list[str]:
+        """Return a sentence if git would commit, or has committed, the plain text of secrets that were encrypted."""
+        if not (paths := self._store.list_exposed()):
+            return []
+        return [
+            f"git tracks {', '.join(paths)}, and would commit the plain text: run flotilla.cluster.encrypt_secrets and"
+            " 'git add'. If a commit has the plain text already, replace the secrets then with flotilla.cluster.revoke"
+        ]
+
     @property
     def new_passwords(self) -> list[str]:
         """The paths that ``commit`` will write."""

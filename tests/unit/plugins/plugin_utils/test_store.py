@@ -79,6 +79,30 @@ def test_git_follows_what_was_encrypted_or_decrypted_by_hand(tmp_path, added):
     assert "etcd-users/root" not in added()
 
 
+@pytest.mark.parametrize("steps", [[], ["commit -m one"], ["commit -m one", "", "add -u", "commit -m two"]])
+def test_a_tracked_secret_that_was_decrypted_by_hand_is_refused_until_it_is_encrypted(tmp_path, steps):
+    def git(line):
+        own = {"PATH": os.environ["PATH"], "GIT_CONFIG_NOSYSTEM": "1"}
+        words = ["git", "-c", "user.name=a", "-c", "user.email=a@example.org", *line.split()]
+        subprocess.run(words, cwd=tmp_path, env=own, capture_output=True, check=True)
+
+    store, root = Store(str(tmp_path / "pki"), passphrase="open sesame"), tmp_path / "pki/etcd-users/root"
+    disk = Disk(str(tmp_path), True, store)
+    store.write(str(root), b"text\n")
+    (key := tmp_path / "pki/a-ca.key").write_text("as git-crypt shows it")
+    assert disk.find_exposed() == []
+    for line in ("init", "add -A", f"add -f {key}", *steps):
+        git(line) if line else root.write_text("text\n")
+    root.write_text("text\n")
+    (problem,) = disk.find_exposed()
+    assert problem.startswith(f"git tracks {root}, and would commit the plain text")
+    store.write(str(root), b"text\n")
+    assert disk.find_exposed() == []
+    git(f"rm -f --cached {root}")
+    root.write_text("text\n")
+    assert disk.find_exposed() == []
+
+
 def test_a_folder_of_the_user_keeps_its_files_and_rules(tmp_path, added):
     (tmp_path / ".gitignore").write_text("*.log")
     for name in ("site.yml", "run.log"):
