@@ -63,8 +63,9 @@ class Pair:
             "POSTGRES_PASSWORD": "it's secret",
             "PGDATABASE": "postgres",
         }
-        for name in ("settings/shop", "pool", "volume"):
+        for name in ("settings/shop", "pool/shop", "volume", "engine"):
             (top / name).mkdir(parents=True)
+        (top / "pool.service").touch()
         subprocess.run(["chown", "-R", "65534:65534", str(top)], check=True)
         patch.setattr(log_tasks, "SETTINGS", top / "settings")
         patch.setattr(log_tasks, "SETTINGS_MOUNT", str(top / "settings/shop"))
@@ -80,6 +81,8 @@ class Pair:
         patch.setattr(received_logs, "_remove_containers", lambda *_names: self._await_receivers())
         patch.setattr(relays, "SCOPE", ())
         patch.setattr(pool, "POOL", top / "pool")
+        patch.setattr(pool, "UNIT", top / "pool.service")
+        patch.setattr(pool, "_image", lambda: top / "engine/pool.img")
         patch.setattr(pool, "mount", lambda: None)
         patch.setattr(pool, "delete", shutil.rmtree)
         patch.setattr(pool, "require_room", lambda _folder: None)
@@ -216,7 +219,7 @@ class Pair:
 
     @property
     def log(self):
-        return self.top / f"pool/{SHOP}/log-{self.number}/{VOLUME}"
+        return received_logs.locate(SHOP, self.number) / VOLUME
 
 
 @pytest.fixture(scope="module")
@@ -271,6 +274,25 @@ def test_two_failovers_keep_every_commit_and_a_copy_waits_for_nobody(pair):
     pair.insert(1)
     assert pair.sql("SELECT count(*) FROM pg_replication_slots") == "0"
     assert (pair.data / "postgresql.conf").read_text().count("settings/shop") == 1
+
+
+def test_a_log_stays_out_of_the_pools_file_and_one_that_is_in_there_still_counts(pair, monkeypatch):
+    outside, inside = pair.top / "engine/flotilla-logs/shop", pair.top / "pool/shop"
+    with monkeypatch.context() as earlier:
+        earlier.setattr(pool, "locate_logs", pool.folder_of)
+        pair.receive()
+    pair.require()
+    snapshot = pair.take_snapshot()
+    pair.insert(5, segments=1)
+    assert pair.fail_over(snapshot) == 5
+    build, modes = pair._build_receiver, []
+    monkeypatch.setattr(
+        received_logs, "_build_container", lambda *given: modes.append(outside.parent.stat().st_mode) or build(*given)
+    )
+    pair.receive()
+    assert ([*inside.iterdir()], [*outside.iterdir()], modes) == ([inside / "log-1"], [outside / "log-2"], [0o40700])
+    received_logs.remove(SHOP)
+    assert [*inside.iterdir(), *outside.iterdir()] == []
 
 
 def test_a_missing_segment_is_refused_and_trimming_removes_none_that_is_needed(pair):

@@ -201,6 +201,15 @@ def folder_of(application: str) -> Path:
     return folder
 
 
+def locate_logs(application: str) -> Path:
+    """Return the folder for an application's new logs, which may not exist yet. It is on the pool's disk.
+
+    They need no snapshots, and stay out of the pool's file: each fsync in there is two of that file.
+    """
+    folder = folder_of(application)
+    return _image().parent.resolve() / "flotilla-logs" / folder.name if UNIT.exists() else folder
+
+
 @contextlib.contextmanager
 def lock(folder: Path) -> Iterator[None]:
     """Keep others waiting who add volumes to an application's folder, or remove some."""

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The logs that a standby machine receives of an application's databases. All functions raise CtlError and OSError.
 
-``POOL/APPLICATION/log-NUMBER/VOLUME/`` has one timeline of one database, without a gap. The file
+``log-NUMBER/VOLUME/`` in :func:`.pool.locate_logs` has one timeline of one database, without a gap. The file
 ``VOLUME.json`` beside it says where it begins. A snapshot names the log that continues it, and these two give any
 moment up to the log's end. No timeline of another run can be mistaken for it, whatever its number.
 
@@ -100,8 +100,15 @@ def list_relays(application: str, last: float = float("inf")) -> list[Path]:
 
 
 def locate(application: str, number: int) -> Path:
-    """Return the folder of a log."""
-    return pool.folder_of(application) / f"{_LOG}{number}"
+    """Return the folder of a log. One that has begun in the pool's file stays there."""
+    inside = pool.folder_of(application) / f"{_LOG}{number}"
+    return inside if inside.exists() else pool.locate_logs(application) / inside.name
+
+
+def _list_folders(application: str) -> list[Path]:
+    """Return the folders of all of an application's logs."""
+    places = {pool.folder_of(application), pool.locate_logs(application)}
+    return sorted(folder for place in places for folder in place.glob(f"{_LOG}*"))
 
 
 def split_password(password: str) -> tuple[str, str]:
@@ -183,7 +190,7 @@ def _remove_containers(application: str, *filters: str) -> None:
 
 def stop(application: str) -> None:
     """Return when an application's databases get no more answers from here, and nothing writes to their logs."""
-    if not any(pool.folder_of(application).glob(f"{_LOG}*")):  # a log has its folder before its relay
+    if not _list_folders(application):  # a log has its folder before its relay
         return
     with locked(application):
         locate_call(application, RECEIVED).unlink(missing_ok=True)
@@ -247,7 +254,7 @@ def start_receiver(
             return
         start = _await(lambda: None if measure_segments(log, "*") == before else postgres_wal.find_start(log), receiver)
     (file := log.with_name(f"{log.name}.json")).write_text(json.dumps(codec.encode(Origin(server.folder, start))))
-    output("sync", str(file), str(file.parent), str(file.parent.parent))
+    output("sync", str(file), *map(str, file.parents[:4]))  # all of these folders may be new
 
 
 def _receive_from(call: calls.ReceiveLog, server: Server) -> None:
@@ -263,6 +270,8 @@ def _receive_from(call: calls.ReceiveLog, server: Server) -> None:
 def receive(call: calls.ReceiveLog) -> None:
     pool.mount()
     pool.require_room(pool.POOL)
+    # the user of a receiver may also be one of this machine's
+    pool.locate_logs(call.application).parent.mkdir(mode=0o700, exist_ok=True)
     for server in call.servers:
         if not VOLUME_NAME.fullmatch(server.volume) or is_folder(server.volume):
             raise CtlError(f"{server.volume!r} is not the name of a volume")
@@ -348,7 +357,7 @@ def prune(application: str, kept: Collection[int] = ()) -> None:
 
     :param kept: the numbers of logs that stay in any case
     """
-    if not (folders := sorted(pool.folder_of(application).glob(f"{_LOG}*"))):
+    if not (folders := _list_folders(application)):
         return
     users = [*pool.read_snapshots(application), *pool.read_bases(application)]
     oldest = {one.content.log: one for one in sorted(users, key=lambda one: one.content.name, reverse=True)}
@@ -377,7 +386,7 @@ def _is_in_use(application: str, number: int, folder: Path) -> bool:
 def remove(application: str) -> None:
     """Stop an application's receivers, and remove all of its logs."""
     stop(application)
-    for folder in pool.folder_of(application).glob(f"{_LOG}*"):
+    for folder in _list_folders(application):
         shutil.rmtree(folder)
 
 
