@@ -12,6 +12,7 @@ from support.wait import wait
 
 from flotilla.fleetd.data.volume_store import record_volumes
 from flotilla.messages.data_calls import StageVolumes
+from flotilla.messages.machine_calls import FetchImages
 from flotilla.messages.volumes import Volume
 
 BACKUP = {"target": "sftp:b:/b", "password": "word", "times": "*-02-29"}
@@ -53,6 +54,23 @@ def test_a_clone_begins_with_the_backup_of_a_time_and_never_passes_for_another(s
         assert "keeps the data that it has" in shop.ok(*CLONE, *same)
     assert "first run 'flotilla -p look down'" in shop.refused(*CLONE, "--time=@2000")
     assert len(staged) == 1
+
+
+def test_machines_are_asked_to_keep_only_those_images_of_a_clone_that_its_source_lacks(shop, monkeypatch):
+    services = {"db": {"image": "db"}, "web": {"image": "web:1"}}
+    (shop.folder / "compose.yaml").write_text(json.dumps({"name": "shop", "services": services}))
+    shop.ok("up")
+    services["web"]["image"] = "web:2"
+    (shop.folder / "compose.yaml").write_text(json.dumps({"name": "shop", "services": services}))
+    fetched, pretend = set(), shop.cluster._answer
+
+    def answer(letter, call, report):
+        fetched.update(fetch.name for fetch in (call.images if isinstance(call, FetchImages) else ()))
+        return pretend(letter, call, report)
+
+    monkeypatch.setattr(shop.cluster, "_answer", answer)
+    shop.ok(*CLONE)
+    assert [name.partition(":")[0] for name in fetched] == ["web"]
 
 
 def test_a_clone_begins_with_what_was_set_aside_but_only_of_its_source(shop, staged):

@@ -72,6 +72,7 @@ def test_a_second_comes_back_as_a_clone_and_in_place_and_one_out_of_reach_stops_
     age = "and so shop_more, are from the snapshot of 1970-01-01 01:00:00 UTC, which is 6 min 40 s older"
     assert age in shop.ok(*CLONE, "--time=@4000")
     assert shop.starts(DB) == starts
+    assert sum(call.second == 4000 for call in database.surveys) == 2, "both machines are asked for the plan alone"
     assert age in shop.ok("restore", "--yes", "--time=@4000")
     assert database.status().host == f"core-{database.keeper}"
     shop.ok("restore", "--yes", "--time=@7300")

@@ -220,7 +220,8 @@ class _Run:
             return self._join(holder, plan)
         self._request = accept_losses(self._request, plan, self._observer)
         if plan.changes and not self._options.dry_run:
-            plan = replace(plan, warnings=(*plan.warnings, *self._images.keep(plan.release.images)))
+            pins = (pin for pin in plan.release.images if pin.pinned not in plan.kept_images)
+            plan = replace(plan, warnings=(*plan.warnings, *self._images.keep(pins)))
         for warning in self._application.explain_ignored():  # also if nothing changes
             self._observer.warn(warning)
         self._observer.planned(plan)

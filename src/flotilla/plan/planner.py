@@ -93,6 +93,8 @@ def _plan_clone(deployment: Deployment, deploy: Deploy, known: Known, policy: Po
         deployment, seed = clones.inherit_hostnames(deployment, known.source), clones.plan_seed(deployment, known)
         known = replace(known, state=replace(state, volumes=(*state.volumes, *(one.volume for one in seed.volumes))))
     plan = plan_release(deployment, {pin.reference: pin for pin in deploy.images}, known, policy)
+    of_source = {service.pinned_image for service in (known.source.services if known.source else ())}
+    plan = replace(plan, kept_images=tuple(pin.pinned for pin in plan.release.images if pin.pinned in of_source))
     return clones.complete_plan(plan, deploy.clone, seed, state)
 
 

@@ -147,6 +147,7 @@ class ReleasePlan:
     :ivar versions: as in :class:`Known`, like ``new_files`` and ``reports``
     :ivar takeover: what the client has to do before it asks for the release
     :ivar clone: what the application is a clone of from then on
+    :ivar kept_images: the pinned names of those of its images that machines keep already, for a new clone's source
     :ivar questions: what a person has to agree to before it is stored, a sentence each
     :ivar losses: all that it takes away; it is not stored unless the request accepts each
     """
@@ -167,6 +168,7 @@ class ReleasePlan:
     reports: tuple[MachineReport, ...] = ()
     takeover: Takeover | None = None
     clone: Clone | None = None
+    kept_images: tuple[str, ...] = ()
     questions: tuple[str, ...] = ()
     losses: tuple[Loss, ...] = ()
 

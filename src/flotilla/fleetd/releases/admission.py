@@ -22,9 +22,10 @@ from ...messages.access import AccessList
 from ...messages.image_names import find_builder, format_kept_name, is_kept_name, kept_name
 from ...messages.machine_calls import InspectImages, ListOutdatedUnits, ListResources
 from ...messages.machine_requests import MachineReport, MachineRequest
-from ...messages.protection import RestorePlan
+from ...messages.protection import LOG, RestorePlan
 from ...messages.releases import ACTIVE, DEPLOYED, FAILED, Application, Clone, ClusterState, ImagePin, ReleaseStatus
 from ...messages.times import time_text
+from ...messages.volumes import BACKUP
 from ...plan import backups, clones, ownership, partial, planner, rollback, schedules, secrets, steps
 from ...plan.access.authorization import Permit, require_grants
 from ...plan.access.needs import Need
@@ -118,6 +119,7 @@ class Admission:
         self._ask_machines = ask_machines
         self._forecaster = Forecaster()
         self._reports: dict[tuple[str, str, MachineRequest], Sequence[MachineReport]] = {}
+        self._copies: dict[tuple[str, str, Clone], tuple[RestorePlan, bool]] = {}
 
     async def plan(self, name: str, request: ReleaseRequest, rights: Rights = UNRESTRICTED) -> ReleasePlan:
         """Return what a request would do to an application, or why it would be refused. Nothing is changed."""
@@ -333,7 +335,7 @@ class Admission:
         request, known = prepared.request, await self._read_known(prepared, view)
         await self._require_room(prepared, known, permit)
         if request.deploy and request.deploy.clone and not known.state.own_units:
-            known = await self._read_source(known, request.deploy.clone, view.records, copy)
+            known = await self._read_source(known, request.deploy.clone, request.token, view.records, copy)
         plan = await asyncio.to_thread(planner.plan_request, request, known)
         if request.roll_back or request.scale:
             await asyncio.to_thread(permit.check_release, plan.release)
@@ -376,7 +378,7 @@ class Admission:
         return steps.add_restarts(plan, outdated, known, request.policy)
 
     async def _read_source(
-        self, known: Known, clone: Clone, records: ClusterRecords, copy: RestorePlan | None
+        self, known: Known, clone: Clone, token: str, records: ClusterRecords, copy: RestorePlan | None
     ) -> Known:
         """Return what is known, with the source of a new clone and its copy."""
         name = clone.source
@@ -387,12 +389,22 @@ class Admission:
         )
         is_local = bool(backup and backup.local_to)
         if clone.names_data:
-            assert self._find_copy is not None
-            copy, is_local = await self._find_copy(clone)
+            copy, is_local = await self._find_named_copy(known.state.application.name, token, clone)
             values = (await self._secrets.read(name))[0]
             warnings = warn_of_passwords(known.state.application.name, copy, values, release)
             copy = replace(copy, lines=(*copy.lines, *warnings))
         return replace(known, source=source, copy=copy or choose_copy(records, source), is_copy_local=is_local)
+
+    async def _find_named_copy(self, name: str, token: str, clone: Clone) -> tuple[RestorePlan, bool]:
+        """Return what ``FindCopy`` does; for a release what machines have just found for its plan."""
+        assert self._find_copy is not None
+        if found := self._copies.get(key := (name, token, clone)):
+            return found
+        found = await self._find_copy(clone)
+        if found[0].origin in (LOG, BACKUP):  # the others are in the records, and a standby copy is soon replaced
+            self._copies[key] = found
+            asyncio.get_running_loop().call_later(REPORT_SECONDS, self._copies.pop, key, None)
+        return found
 
     async def _read_known(self, prepared: Prepared, view: ClusterView) -> Known:
         own = view.state.application
