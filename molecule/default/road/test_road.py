@@ -183,8 +183,9 @@ def test_the_nightly_job_runs(road: Road) -> None:
 @pytest.mark.any_system
 def test_deleted_rows_and_uploads_come_back_from_their_backups(road: Road) -> None:
     road.flotilla("backup")
-    time.sleep(1)  # --time is in whole seconds; it keeps out a backup that is due after the deletion
+    time.sleep(1)  # the very second of a backup stands for that backup without its log
     saved = time.strftime("--time=%Y-%m-%dT%H:%M:%S+00:00", time.gmtime())
+    time.sleep(1)  # the database comes back with all commits until the end of that second
     road.query("DELETE FROM gallery_picture")
     road.flotilla("exec", "web", "rm", "-r", "/uploads/originals")
     road.flotilla("restore", "--yes", saved)
