@@ -124,6 +124,9 @@ def test_up_returns_with_the_promise_and_a_failover_keeps_it(database):
     assert database.promotions[-1].lossless == ("shop_data",)
     assert "with every acknowledged commit" in database.status().volume.loss
     assert "with its standby copy of" in database.status("shop_more").volume.loss
+    (alarm,) = (text for text in database.shop.list_data_notices() if "has started on" in text)
+    assert f"shop (shop_data) has started on {standby} with every acknowledged commit; " in alarm
+    assert f"shop (shop_more) has started on {standby} with its standby copy of" in alarm
     assert database.at_release == []
 
 

@@ -435,13 +435,25 @@ def _list_unseen_writes(records: ClusterRecords) -> Iterator[Notice]:
         yield Notice("release", f"{unit.application} written {name} {machine}", text, lasts=SOON)
 
 
+def _list_failovers(records: ClusterRecords) -> Iterator[Notice]:
+    """Yield one notice for each failover. It names the volumes if they have not all lost the same."""
+    failovers: dict[tuple[str, float], dict[str, list[str]]] = {}
+    for _key, one in sorted(records.volumes.items()):
+        if one.loss and (not one.application or one.application in records.applications):
+            failovers.setdefault((one.application, one.loss_time), {}).setdefault(one.loss, []).append(one.name)
+    for (application, moment), losses in failovers.items():
+        texts = []
+        for loss, names in losses.items():
+            which = f" ({', '.join(names)})" if len(losses) > 1 else ""
+            texts.append(f"{application or names[0]}{which} {loss}")
+        yield Notice("release", f"{application} failover {moment}", "; ".join(texts), is_advice=True)
+
+
 def of_volumes(records: ClusterRecords) -> Iterator[Notice]:
     """Volumes that a drain has not brought away, and what failovers have lost."""
     yield from _list_unseen_writes(records)
+    yield from _list_failovers(records)
     for (machine, name), volume in records.volumes.items():
-        if volume.loss and (not volume.application or volume.application in records.applications):
-            subject = f"{volume.application} failover {volume.loss_time}"
-            yield Notice("release", subject, f"{volume.application or name} {volume.loss}", is_advice=True)
         if volume.missing:
             text = (
                 f"{records.host_name(machine)} has lost the volume {name}: {advise_on_loss(name, volume.application)}"
