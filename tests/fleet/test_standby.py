@@ -75,6 +75,7 @@ def test_a_failover_waits_for_the_fence_and_states_its_loss(shop: Shop, second: 
     volume = status(shop).volume
     assert (volume.generation, volume.leftovers["a" * 32][:6]) == (2, "aside-")
     assert f"has started on core-{second} with its standby copy of" in volume.loss
+    assert f"shop {volume.loss}" in shop.list_data_notices()
 
 
 def test_an_old_copy_is_used_only_if_a_person_says_so(shop: Shop, second: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -419,3 +420,12 @@ def test_each_failover_is_a_notice_of_its_own(shop: Shop, second: str) -> None:
         image.volumes = {key: replace(one, loss="has started", loss_time=moment) for key, one in image.volumes.items()}
         keys |= {one.key for one in notices.of_volumes(image)}
     assert len(keys) == 2
+
+
+def test_a_standby_machine_that_is_away_is_one_notice(shop: Shop, second: str) -> None:
+    shop.cluster.run(shop.cluster.machines["abc".index(second)].die())
+    wait("its loss", SECONDS, lambda: "is not present" in str(shop.list_data_notices()), pause=0.05)
+    write(shop, "{standby: 2h}")
+    shop.refused("up", "--monitor=0")
+    (notice,) = shop.list_data_notices()
+    assert ("its standby copy fails" in notice, "is not present" in notice) == (True, True)

@@ -217,7 +217,7 @@ def list_standby_notices(records: ClusterRecords) -> Iterator[Notice]:
         verdict, subject = standby.verdict, f"{name} standby check"
         if error:
             yield Notice("release", f"{name} standby", f"{name}: {error}", lasts=SOON)
-        if copy is None or verdict.evidence == error:
+        if copy is None or verdict.evidence == error or error.endswith(f": {verdict.evidence}"):
             continue
         if verdict.has_failed:
             may_reboot = records.is_gone(copy.machine) or copy.machine in records.draining
