@@ -373,6 +373,8 @@ def test_a_rollback_past_a_migration_asks_and_does_not_run_the_old_one(shop: Sho
     shop.ok("rollback", "1", "--yes")
     assert shop.runs(1)
     assert sum(machine.systemd.starts["shop-migrate.service"] for machine in shop.cluster.machines) == 2
+    assert re.search(r"migrate\s+\S+\s+completed", shop.ok("ps"))
+    assert re.search(r"shop\s+(\d)/\1\s", shop.ok("status")), "it is not counted as a replica that is down"
 
 
 def test_ten_releases_are_kept_with_their_files(shop: Shop) -> None:
