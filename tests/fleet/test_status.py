@@ -172,3 +172,14 @@ def test_status_and_a_new_backup_say_that_nobody_would_be_told(request: pytest.F
     assert is_said("up", "--dry-run")
     (shop.folder / "compose.yaml").write_text(plain + "x-flotilla: {backup: {target: 'sftp:b:/b', password: x}}")
     assert (is_said("up"), is_said("up", "--dry-run")) == (True, False)
+
+
+def test_a_machine_that_is_gone_is_drained_by_the_name_that_status_shows(shop: Shop) -> None:
+    api = shop.cluster.api
+    shop.cluster.run(api.etcd.txn([], [op_put(api.keys.notices, encode(Record(machines={GONE: "core-d/192.0.2.4"})))]))
+    assert "machine core-d is gone" in shop.refused("status")
+    assert "There is no machine core-e" in shop.refused("drain", "core-e")
+    assert shop.ok("drain", "--dry-run", "core-d") == "core-d is gone, so nothing would move\n"
+    assert "machine core-d is gone" in shop.refused("status")
+    shop.ok("drain", "core-d")
+    assert "core-d" not in shop.ok("status")

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from ...client.session import out
 from ...common.unit.api import error_message
 from ...messages.errors import CtlError, UsageError
@@ -20,9 +22,16 @@ _ALARM_SECONDS = 120.0
 _VARIABLES = {"command": "fleet_notify_command", "heartbeat": "fleet_heartbeat_url"}
 
 
-def _predict_drain(context: Context) -> int:
+def _find_gone(context: Context) -> dict[str, str]:
+    """Return the ids of the machines on the command line that status shows as gone, by what they are called there."""
+    absent = [text for text in context.arguments.machines if context.session.find_machine(text) is None]
+    gone = [one for one in fetch_overview(context, []).machines if one.state == "gone"] if absent else []
+    return {text: one.id for text in absent for one in gone if text in (one.name, one.address, one.id)}
+
+
+def _predict_drain(context: Context, names: Sequence[str]) -> int:
     """Exit with 1 if a service would be down."""
-    query = [("drain", context.session.machine(text).id) for text in context.arguments.machines]
+    query = [("drain", context.session.machine(text).id) for text in names]
     loss = fetch_overview(context, [*query, ("volumes", "keep" if context.arguments.keep_volumes else "move")]).drain
     if loss is None:
         raise CtlError("this fleetd cannot try a drain: run site.yml")
@@ -33,9 +42,13 @@ def _predict_drain(context: Context) -> int:
 
 def drain_command(context: Context) -> int:
     context.set_flags(COMMANDS["drain"].flags, keep_volumes=context.arguments.keep_volumes)
-    if context.arguments.dry_run:
-        return _predict_drain(context)
-    return machines.drain(context.session, context.arguments.machines)
+    gone = _find_gone(context)
+    if not context.arguments.dry_run:
+        return machines.drain(context.session, [gone.get(text, text) for text in context.arguments.machines])
+    for text in gone:
+        out(f"{text} is gone, so nothing would move")
+    present = [text for text in context.arguments.machines if text not in gone]
+    return _predict_drain(context, present) if present else 0
 
 
 def undrain_command(context: Context) -> int:
