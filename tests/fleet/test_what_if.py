@@ -5,6 +5,7 @@
 
 import asyncio
 import json
+import re
 import threading
 from dataclasses import replace
 
@@ -57,7 +58,7 @@ def test_a_synchronous_log_keeps_commits_and_stalls_them_without_its_receiver(sh
     database.await_promise()
     said, host = shop("status")[1], database.status().standby.host
     assert "Any one machine may die, at the cost of a failover." in said
-    assert f"would fail over, and lose in shop_data no commit (standby on {host}); in shop_more changes since" in said
+    assert f"would fail over, and lose no commit (standby on {host}) in shop_data, and changes since" in said
     assert f"If {host} dies: commits in shop_data would stall for some seconds\n" in said
     shop.count_members(2)
     assert f"If {host} dies: commits in shop_data would stall until etcd is back\n" in shop("status")[1]
@@ -75,7 +76,7 @@ def test_a_database_without_a_log_goes_back_and_one_that_does_not_save_further(s
     for key, snapshot in records.snapshots.items():
         records.snapshots[key] = replace(snapshot, unsaved={"shop_more": "Redis does not save"})
     (text,) = next(what_if.predict_deaths(records, {})).list_sentences()
-    assert "; in shop_more changes since its database's last save" in text
+    assert re.search(", and changes since its database's last save.* in shop_more", text)
 
 
 def test_replicas_that_start_elsewhere_cost_nothing_and_data_make_a_service_wait(shop: Shop) -> None:
@@ -93,7 +94,10 @@ def test_replicas_that_start_elsewhere_cost_nothing_and_data_make_a_service_wait
         "  If core-b or core-c dies: nothing is lost",
     ]
 
-    assert "all that runs would go on running" in shop.ok("drain", "--dry-run", "core-a")
+    assert "all that runs would go on running" in shop.ok("drain", "--dry-run", "core-b")
+    assert (
+        shop.ok("drain", "--dry-run", "core-a") == "With core-a drained, db of shop would pause while its data move\n"
+    )
     assert "db of shop would wait" in shop.refused("drain", "--dry-run", "--keep-volumes", "core-a")
     assert (runs_on(shop), "drained" in shop.ok("status")) == ("a", False)
 

@@ -16,7 +16,7 @@ class Effect(StrEnum):
     FAILS_OVER = "fails over"
     """It starts from a standby copy whose verdict is "proved"."""
     STALLS = "stalls"
-    """Its commits wait for some seconds, as the machine has received them."""
+    """Its commits wait for some seconds, as the machine has received them; or it pauses while its data move."""
     LOSES = "loses data"
     """It runs on without data that it had, or from a copy that is not proved."""
     WAITS = "waits"

@@ -38,6 +38,10 @@ def _find_service(unit: Unit) -> Service:
     return unit.application, short_name(unit.application, service) if service else unit.name
 
 
+def _name_service(application: str, service: str) -> str:
+    return f"{service} of {application}" if application else f"unit {service}"
+
+
 def _is_meant_to_run(unit: Unit, target: Target) -> bool:
     """A migration is over soon, and a job is there for as long as its timer is."""
     has_ended = target.exited or target.failed_with
@@ -64,7 +68,7 @@ def _describe_risk(statuses: Sequence[VolumeStatus]) -> str:
         risks.setdefault(status.at_risk, []).append(status.volume.name)
     if len(risks) < 2:
         return "".join(risks)
-    return "; ".join(f"in {', '.join(names)} {risk}" for risk, names in risks.items())
+    return ", and ".join(f"{risk} in {', '.join(names)}" for risk, names in risks.items())
 
 
 def _is_unused(status: VolumeStatus) -> bool:
@@ -164,7 +168,17 @@ class Forecast:
         left = {service: own for service, own in data if all(status.may_be_left for status in own)}
         # a drained machine goes on serving, but is drained in order to be switched off
         routes = self._list_lone_routes(machines, records.draining, "only drained machines")
-        return MachineLoss(", ".join(map(records.host_name, machines)), (*self._list_costs(down, left, ()), *routes))
+        costs = (*self._list_costs(down, left, ()), *self._list_pauses(simulation, machines, down), *routes)
+        return MachineLoss(", ".join(map(records.host_name, machines)), costs)
+
+    def _list_pauses(self, simulation: Simulation, machines: Collection[str], down: Collection[str]) -> Iterator[Cost]:
+        """Yield a cost for each service that runs, and has to stop for the last copy of its data."""
+        statuses = (one for machine in machines for own in self._data.get(machine, {}).values() for one in own)
+        units = {name for one in statuses if one.volume.key not in simulation.records.volumes for name in one.units}
+        paused = {self._running[name] for name in units.difference(down) & self._running.keys()}
+        for application, service in sorted(paused):
+            text = f"{_name_service(application, service)} would pause while its data move"
+            yield Cost(application, service, Effect.STALLS, text)
 
     def _list_down(self, simulation: Simulation, machines: Collection[str]) -> dict[str, tuple[Effect, str]]:
         """Return the units that run now and then would not, each with what it does instead, and why."""
@@ -194,7 +208,7 @@ class Forecast:
             (application, service), statuses = key, data.get(key, [])
             if is_on_trial(self._records, application):
                 continue
-            title = f"{service} of {application}" if application else f"unit {service}"
+            title = _name_service(application, service)
             risk = _describe_risk(statuses)
             if names := stopped.get(key):
                 effect, reason = down[names[0]]
