@@ -116,7 +116,7 @@ def test_history_and_certificates_outlive_down_until_its_volumes_go(shop: Shop) 
     shop.ok("rollback")
     assert (shop.runs(1), list_history(shop)[-1], CERTIFICATE in shop.files()) == (True, (4, True), True)
     shop.ok("down")
-    assert "The history of shop is removed" in shop.refused("down", "-v")
+    assert "The history of shop will be removed" in shop.refused("down", "-v")
     shop.ok("down", "-v", "--yes")
     assert (list_keys(shop), shop.cluster.volumes["b"]) == ([], set())
 

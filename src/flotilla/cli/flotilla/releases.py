@@ -150,9 +150,9 @@ def up_command(context: Context) -> int:
 def _confirm(context: Context, state: ClusterState, volumes: dict[str, list[str]]) -> None:
     """List what would be lost, and ask. Raises CtlError unless the answer is yes."""
     hosts = sorted({route.host for route in state.earlier.network.routes if route.tls and route.host})
-    certificates = f", and so are the certificates of {', '.join(hosts)}" if hosts else ""
-    err(f"The history of {context.name} is removed{certificates}.")
-    err("These volumes and copies are removed with all their data; backups stay:")
+    certificates = f", and so will the certificates of {', '.join(hosts)}" if hosts else ""
+    err(f"The history of {context.name} will be removed{certificates}.")
+    err("These volumes and copies will be removed with all their data; backups stay:")
     for machine, names in volumes.items():
         err(f"  {state.machine_name(machine)}: {', '.join(names)}")
     if not context.arguments.dry_run:
