@@ -16,10 +16,12 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from datetime import datetime
+from functools import partial
 
 import pytest
 from bench import figures, postgres_rivals
-from bench.postgres_rivals import SECONDS, Patroni, PgBackRest, ask
+from bench.postgres_rivals import SECONDS, Patroni, PgBackRest, Plain, ask
 from localhosts import cluster as clusters
 from localhosts.system import Progress
 from support import postgresql
@@ -30,11 +32,15 @@ from support.seed import SEED
 from support.shop_with_data import Shop
 from support.wait import wait
 
+from flotilla.messages.volumes import POOL_FOLDER
+from flotilla.node.recovery_windows import BASE_SECONDS
+
 TRIES, SCALE = int(os.environ.get("TRIES", "3")), int(os.environ.get("SCALE", "16"))
 GIGABYTES = float(os.environ.get("GIGABYTES", "1"))
 SCALE_OF_GIGABYTE = 68
-#: Seconds of a turn of pgbench, and the transactions that both clones have to replay.
-TURN_SECONDS, REPLAYED = 6, 5000
+#: Seconds of a turn of pgbench, and the transactions that a clone has to replay at most: those between two bases.
+TURN_SECONDS, REPLAYED = 4, 5000
+OF_AN_HOUR = REPLAYED * 3600 // BASE_SECONDS
 DICE = random.Random(SEED)
 IMAGE = "postgres:17"  # it has Debian's version
 # What only the standby needs: the receiver, the engine's monitor of its container, and the relay.
@@ -58,15 +64,16 @@ class Row:
         self.loads.append(os.getloadavg()[0])
         print(f"{self.name}: {ours:.1f} beside {theirs:.1f}, at load {self.loads[-1]:.1f}", flush=True)
 
-    def take_turns(self, ours: Callable[[], float], theirs: Callable[[], float]) -> None:
-        """Each side begins every other try, which cancels a drift."""
-        for number in range(TRIES):
-            results = {side: side() for side in ((theirs, ours) if number % 2 else (ours, theirs))}
-            self.add(results[ours], results[theirs])
-
     def format(self) -> list[str]:
         ratio = f"{figures.ratio(self.ours, self.theirs):.2f}"
         return [self.name, *map(figures.spread, (self.ours, self.theirs)), ratio, self.goal, figures.spread(self.loads)]
+
+
+def take_turns(*sides: Callable[[], float]) -> Iterator[list[float]]:
+    """Yield the results of all sides in each try. Every other try goes backwards, which cancels a drift."""
+    for number in range(TRIES):
+        results = {side: side() for side in (sides[::-1] if number % 2 else sides)}
+        yield [results[side] for side in sides]
 
 
 class Database(Shop):
@@ -92,6 +99,15 @@ class Database(Shop):
             return record["machine"], record["standby"]
 
         return wait("the promise", SECONDS, look, pause=1)
+
+    def await_copy(self) -> None:
+        """Return when the standby has a snapshot of all that was written until now."""
+        now, name = time.time(), f"{self.name}_data"
+
+        def has_it() -> bool:
+            return datetime.fromisoformat(self.records()[name]["last_standby_copy"]).timestamp() > now
+
+        wait("a snapshot", SECONDS, has_it, pause=1)
 
     def time_clone(self, host: str, second: int, query: str) -> tuple[float, str]:
         """Return the seconds until a clone is open as of the end of a second, and its answer. Remove it."""
@@ -196,7 +212,7 @@ def pair(lab: Lab, major: str) -> Pair:
 
 
 def test_clone(lab: Lab, major: str, rows: list[Row]) -> None:
-    """Both replay the same. In use a snapshot is at most ten minutes older than the second, and a backup a day."""
+    """Ours replays the most that it ever has to. Theirs replays the same, and then what follows an hourly backup."""
     (ours := Database(lab, "large", 5433)).deploy_with()
     (theirs := PgBackRest(lab, major, primary := ours.host("large_data"))).start()
     for one in (ours, theirs):
@@ -208,29 +224,50 @@ def test_clone(lab: Lab, major: str, rows: list[Row]) -> None:
         pgbench(lab, primary, one.port, f"--client=4 --transactions={REPLAYED // 4} --no-vacuum")
     second = int(time.time())
     time.sleep(1.1)
+    pgbench(lab, primary, theirs.port, f"--client=4 --transactions={(OF_AN_HOUR - REPLAYED) // 4} --no-vacuum")
+    later = int(time.time())
+    time.sleep(1.1)
     for one in (ours, theirs):
         ask(lab, primary, one.port, "DELETE FROM pgbench_history")
     theirs.archive()
     query = "SELECT count(*) FROM pgbench_history"
 
-    def check(seconds: float, answer: str) -> float:
-        assert answer == str(REPLAYED)
+    def check(count: int, seconds: float, answer: str) -> float:
+        assert answer == str(count)
         return seconds
 
-    rows.append(row := Row(f"a clone of {GIGABYTES:g} GB, s", "<= 0.5"))
-    row.take_turns(
-        lambda: check(*ours.time_clone(standby, second, query)), lambda: check(*theirs.time_clone(second, query))
-    )
+    rows.append(same := Row(f"a clone of {GIGABYTES:g} GB with the same log, s", "<= 0.5"))
+    rows.append(hourly := Row("the same, beside a backup from an hour before", "<= 0.5"))
+    for own, of_same, of_hour in take_turns(
+        lambda: check(REPLAYED, *ours.time_clone(standby, second, query)),
+        lambda: check(REPLAYED, *theirs.time_clone(second, query)),
+        lambda: check(OF_AN_HOUR, *theirs.time_clone(later, query)),
+    ):
+        same.add(own, of_same)
+        hourly.add(own, of_hour)
     ours.remove()
     theirs.remove()
 
 
-@pytest.mark.parametrize("clients", [1, 16])
-def test_commits(pair: Pair, rows: list[Row], clients: int) -> None:
-    rows.append(row := Row(f"commits a second, {clients} at a time", ">= 0.9"))
-    row.take_turns(
-        lambda: pair.measure_rate(pair.ours.port, clients), lambda: pair.measure_rate(pair.theirs.port, clients)
-    )
+def test_commits(pair: Pair, major: str, rows: list[Row]) -> None:
+    """Two servers without any process of the cluster's show what its tunnel costs, and what the pool adds to that."""
+    lab, (primary, standby) = pair.lab, pair.await_synchronous()
+    floors = {
+        "floor: the tunnel": Plain(lab, major, 5450, "/var/lib", primary, standby),
+        "floor: the tunnel and the pool": Plain(lab, major, 5451, POOL_FOLDER, primary, standby),
+    }
+    for floor in floors.values():
+        floor.start()
+        fill(lab, primary, floor.port, SCALE)
+    pair.ours.await_copy()
+    ports = [one.port for one in (pair.theirs, pair.ours, *floors.values())]
+    for clients in (1, 16):
+        rows += (own := [Row(f"commits a second, {clients} at a time", ">= 0.9"), *(Row(name, "") for name in floors)])
+        for theirs, *rates in take_turns(*(partial(pair.measure_rate, port, clients) for port in ports)):
+            for row, rate in zip(own, rates, strict=True):
+                row.add(rate, theirs)
+    for floor in floors.values():
+        floor.remove()
 
 
 def test_memory(pair: Pair, rows: list[Row]) -> None:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Debian's Patroni and pgBackRest on the hosts themselves, set up by their packages' own commands."""
+"""Debian's Patroni and pgBackRest on the hosts themselves, set up by their packages' own commands; and a floor."""
 
 import json
 import time
@@ -12,6 +12,8 @@ from support import peers
 from support.committers import Connection
 from support.lab import Lab
 from support.wait import wait
+
+from flotilla.common.network import MESH
 
 SECONDS = 240
 _NO_MAIN_CLUSTER = """mkdir -p /etc/postgresql-common/createcluster.d
@@ -43,6 +45,14 @@ runuser -u postgres -- pgbackrest --stanza=source --pg1-path=$data --type=time -
     --target-action=promote --archive-mode=off restore
 systemctl start --no-block postgresql@{major}-clone
 grep -m1 -q 'ready to accept connections' <(timeout 240 tail -F -n +1 -s 0.05 {log}); kill $!"""
+# Only root may enter the pool.
+_START_PLAIN = """set -e; install --directory --owner=postgres --mode=700 {folder}
+run() {{ systemd-run --quiet --collect --uid=postgres --property=BindPaths={folder}:/srv "$@"; }}
+"""
+_START_SERVER = """run --wait {programs}/initdb --no-sync --auth=trust /srv
+printf 'host all all samenet trust\\nhost replication all {peer}/32 trust\\n' >>{folder}/pg_hba.conf
+run --unit={unit} {programs}/postgres -D /srv -p {port} -h '*' -c synchronous_standby_names=pg_receivewal"""
+_START_RECEIVER = "run --unit={unit} {programs}/pg_receivewal --synchronous -h {peer} -p {port} -D /srv"
 
 
 def install(lab: Lab) -> str:
@@ -90,6 +100,29 @@ class Patroni:
         wait("its record", SECONDS, lambda: get(self.lab.address(standby), self.api_port, "/sync", 5), pause=1)
         for address in self.lab.addresses:
             wait("Patroni's etcd", SECONDS, lambda address=address: get(address, 3379, "/health", 5), pause=1)
+
+
+class Plain:
+    """A server and a synchronous pg_receivewal in the cluster's tunnel, without containers, relays or snapshots."""
+
+    def __init__(self, lab: Lab, major: str, port: int, top: str, primary: str, standby: str) -> None:
+        """:param top: the folder that gets the server's; the log is on the other host's own disk"""
+        self.lab, self.port, self.unit = lab, port, f"plain-{port}"
+        self.folders = {primary: f"{top}/{self.unit}", standby: f"/var/lib/{self.unit}"}
+        self.programs = f"/usr/lib/postgresql/{major}/bin"
+
+    def start(self) -> None:
+        primary, standby = self.folders
+        for host, other, script in ((primary, standby, _START_SERVER), (standby, primary, _START_RECEIVER)):
+            peer = json.loads(self.lab.on(other, f"ip -4 -json address show {MESH}"))[0]["addr_info"][0]["local"]
+            words = {"programs": self.programs, "unit": self.unit, "port": self.port, "peer": peer}
+            self.lab.on(host, (_START_PLAIN + script).format(folder=self.folders[host], **words))
+        query = "SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync'"
+        wait("a synchronous receiver", SECONDS, lambda: ask(self.lab, primary, self.port, query), pause=1)
+
+    def remove(self) -> None:
+        for host, folder in reversed(self.folders.items()):
+            self.lab.on(host, f"systemctl kill --signal=KILL {self.unit}; systemctl stop {self.unit}; rm -r {folder}")
 
 
 class PgBackRest:
