@@ -20,9 +20,7 @@ import ssl
 import time
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
-from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import Any
 from urllib.parse import urlsplit
 
 import aiohttp
@@ -30,6 +28,7 @@ from yarl import URL
 
 from . import messages as e
 from . import streams
+from .cluster import Cluster
 from .messages import Json
 
 __all__ = ["FROZEN", "Etcd", "backoff", "nearest_first"]
@@ -81,40 +80,6 @@ def _no_answer(endpoint: str, exc: Exception) -> e.Unreachable:
     error = e.Unreachable(f"{endpoint} did not answer: {str(exc) or type(exc).__name__}")
     error.late = isinstance(exc, TimeoutError)
     return error
-
-
-@dataclass
-class Cluster:
-    """What clients of one cluster share, whichever user they are: connections, and what was seen of the cluster."""
-
-    id: int = 0
-    """0 until the first answer, or set beforehand to the cluster that must answer."""
-    revision: int = 0
-    """The highest revision seen; an answer below it is an error."""
-    refusal: str = ""
-    """Why nothing may be asked at all but to renew leases, or "". Only an operator takes it back."""
-    generation: int = 0
-    """How often an operator has accepted a registry; revisions and tokens of an earlier one mean nothing."""
-    requests: int = 0
-    """Requests sent, for the metrics."""
-    session: aiohttp.ClientSession | None = None
-    most_connections: int = 64
-    """0 for any number. Each watch has one of its own."""
-    most_answer_bytes: int = 0
-    """What is read of the answer to a call before :class:`TooLarge` is raised; 0 for any size."""
-    watches: set[aiohttp.ClientResponse] = field(default_factory=set)
-    closed: bool = False
-    first: int = 0
-    """The endpoint that answered last."""
-    returning: asyncio.Task[None] | None = None
-    """What goes back to the nearest endpoint when that answers again."""
-    doubt: str = ""
-    """Why, and since when, etcd seems to be another one; a second look decides."""
-    doubted: float = 0.0
-    unsure: bool = True
-    """Contact was lost, or never made: nothing is written before something was read."""
-    listings: dict[object, Any] = field(default_factory=dict)
-    """What :func:`~.listings.read_decoded` has read last."""
 
 
 class Etcd:
@@ -208,6 +173,7 @@ class Etcd:
                 if exc.code in e.RETRY_ELSEWHERE or isinstance(exc, e.Unreachable):
                     continue
             self.cluster.first = 0
+            self.cluster.move_watches(0)
 
     # -- users -----------------------------------------------------------------------
 
@@ -381,6 +347,7 @@ class Etcd:
                     raise
             self._turn_to(index)
             self._check_header(endpoint, answer, known, linearizable=linearizable)
+            self.cluster.move_watches(index)
             return answer
         if late:
             self._drop(first)
@@ -489,7 +456,7 @@ class Etcd:
         """
         while True:
             body = {"create_request": {**e.key_range(prefix, e.prefix_end(prefix)), "start_revision": str(revision)}}
-            async with aclosing(self._watch(body)) as results:
+            async with aclosing(self._watch(body, is_movable=True)) as results:
                 async for index, result in results:
                     if result.get("canceled"):
                         compacted = f"compacted revision {result['compact_revision']}"
@@ -499,8 +466,6 @@ class Etcd:
                     revision = revision or int(result["header"]["revision"]) + 1
                     yield (batch := _events(self._endpoints[index], result))
                     revision = max(revision, batch[-1].revision + 1 if batch else 0)
-                    if index and not self.cluster.first:
-                        break  # the nearest endpoint answers again
 
     async def watch_answers(self, body: Json, meter: streams.Meter | None = None) -> AsyncGenerator[Json, None]:
         """What etcd answers to any request for a watch. It ends as :meth:`watch` does, or with a compacted revision."""
@@ -510,8 +475,10 @@ class Etcd:
                 if result.get("canceled"):
                     return
 
-    async def _watch(self, body: Json, meter: streams.Meter | None = None) -> AsyncGenerator[tuple[int, Json], None]:
-        """Answers, each with the number of the endpoint that sends them."""
+    async def _watch(
+        self, body: Json, meter: streams.Meter | None = None, is_movable: bool = False
+    ) -> AsyncGenerator[tuple[int, Json], None]:
+        """Answers, each with the number of the endpoint that sends them. A movable one ends when it is to move."""
         await self._prepare(_WATCH)
         last: e.EtcdError = e.Unreachable("no endpoint")
         token, late = self._token, False
@@ -525,16 +492,21 @@ class Etcd:
                 late = late or (isinstance(exc, e.Unreachable) and exc.late)
                 last = exc
                 continue
+            self.cluster.movable |= {response: index} if is_movable else {}
             try:
                 async with response, aclosing(self._results(endpoint, response, meter)) as results:
                     async for result in results:
                         yield index, result
             except e.EtcdError as exc:
+                if is_movable and response not in self.cluster.movable:
+                    return
                 if self._username and any(said in str(exc) for said in _UNKNOWN_TOKEN):
                     self._token, self._anonymous = "", False
                 # Cut off from the others it would take the next watch and end it again.
                 self._turn_to((index + 1) % len(self._endpoints))
                 raise
+            finally:
+                self.cluster.movable.pop(response, None)
             raise e.Unreachable(f"{endpoint} ended the watch")
         if late:
             self._drop(token)

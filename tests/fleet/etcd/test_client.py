@@ -331,3 +331,26 @@ async def test_without_space_nothing_stops_and_the_api_names_the_cure(
         await client.close()
         await machine.stop()
         etcd.stop()
+
+
+@pytest.mark.parametrize("hanging", [0, 1])
+async def test_an_idle_watch_leaves_a_member_that_hangs(etcd_url: str, monkeypatch, hanging: int) -> None:
+    """The machine stayed present through another member, and never heard of the database that it was to take over."""
+    monkeypatch.setattr("flotilla.etcd.client.RETURN_SECONDS", 0.1)
+    proxies = [Proxy(etcd_url), Proxy(etcd_url)]
+    for proxy in proxies:
+        await proxy.start()
+    client, prefix = Etcd([proxy.url for proxy in proxies], timeout=2), f"/hangs-{time.monotonic_ns()}/"
+    client.cluster.first = hanging
+    watch = client.watch(prefix, 0)
+    assert await anext(watch) == ()
+    proxies[hanging].cut()
+    await client.txn([], [op_put(f"{prefix}unit", "")])
+    async with asyncio.timeout(10):
+        while not (batch := await anext(watch)):
+            pass
+    assert [change.key for change in batch] == [f"{prefix}unit"]
+    await watch.aclose()
+    await client.close()
+    for proxy in proxies:
+        await proxy.stop()
