@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from flotilla.etcd import KV, Compacted, EtcdError, Json, RangeResult, TxnResult, Unreachable, WatchEvent, prefix_end
-from flotilla.etcd.client import Cluster
+from flotilla.etcd.cluster import Cluster
 from flotilla.etcd.messages import INVALID, MAX_TXN_OPS, Status
 from flotilla.store.files import Cipher, FileStore
 from flotilla.store.keys import Keys
