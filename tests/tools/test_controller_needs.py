@@ -31,6 +31,7 @@ PACKAGES = {
 STARTS_PROGRAMS = {
     "playbooks/quadlets.yml": {"bash", "gzip", "tar"},
     "plugins/inventory/vagrant.py": set(),  # Vagrant, which is of no use in an execution environment
+    "plugins/plugin_utils/_gitignore.py": set(),  # without git no secret is committed from there
     "plugins/plugin_utils/_plan/controller.py": {"ssh-keygen"},
     "src/flotilla/deploy/build.py": set(),  # only the command and the git job start a build from there
     "src/flotilla/deploy/checkout.py": set(),  # without git a release has no commit
