@@ -21,10 +21,8 @@ TIMER = "shop-job.timer"
 RUNNING, OVER = ActiveState("", "activating", "start"), ActiveState("", "inactive", "dead")
 
 
-@pytest.fixture
-def systemd(shop: Shop) -> FakeSystemd:
-    """That of the machine on which the job has begun a run."""
-    deploy_job(shop, 1)
+def begin_run(shop: Shop) -> FakeSystemd:
+    """Returns that of the machine on which the job has begun a run."""
     (own,) = (one.systemd for one in shop.cluster.machines if JOB in one.agent.local)
     own.starting.add(JOB)
     shop.cluster.call(lambda: own.on_state(JOB, RUNNING))
@@ -32,12 +30,40 @@ def systemd(shop: Shop) -> FakeSystemd:
     return own
 
 
+@pytest.fixture
+def systemd(shop: Shop) -> FakeSystemd:
+    """As ``begin_run`` returns it, of a job with a volume that ``deploy_job`` takes from it."""
+    job = "{image: 'job:1', volumes: ['reports:/reports']}\nvolumes: {reports: }"
+    text = f"name: shop\nservices:\n  job: {job}\nx-flotilla: {{job: {{schedule: daily}}}}"
+    (shop.folder / "compose.yaml").write_text(text)
+    shop.ok("up")
+    return begin_run(shop)
+
+
 def read_notices(shop: Shop) -> list[str]:
     (engine,) = (one.leader for one in shop.cluster.machines if one.leader.leading)
     return shop.cluster.call(lambda: [one.text for one in list_cut_runs(engine.records)])
 
 
-def test_a_release_waits_for_a_run_beyond_its_timeout(shop: Shop, systemd: FakeSystemd) -> None:
+def test_a_release_neither_cuts_a_run_nor_waits_for_it(shop: Shop) -> None:
+    deploy_job(shop, 1)
+    systemd = begin_run(shop)
+    (agent,) = (one.agent for one in shop.cluster.machines if one.systemd is systemd)
+
+    def list_specs() -> set[str]:
+        return {path.name for path in agent.files.directory.glob("shop/*-spec@*")}
+
+    (first,), stops_before = list_specs(), systemd.calls["stop"]
+    deploy_job(shop, 2, "--wait-timeout=2")
+    assert "job:2" in (agent.units_directory / JOB).read_text()
+    assert (len(list_specs()), first in list_specs()) == (2, True)
+    deploy_job(shop, 3, "--wait-timeout=2")
+    assert len(list_specs()) == 2
+    assert shop.cluster.run(shop.cluster.api.states(unit=JOB))[0].sub == "start"
+    assert (systemd.calls["stop"], TIMER in systemd.active, read_notices(shop)) == (stops_before, True, [])
+
+
+def test_a_release_that_takes_its_volume_waits_for_a_run_beyond_its_timeout(shop: Shop, systemd: FakeSystemd) -> None:
     at_the_end = []
 
     def finish() -> None:

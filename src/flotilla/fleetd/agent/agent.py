@@ -287,7 +287,7 @@ class Agent:
 
     async def _check(self, step: Step, want: Assignment | None, have: Local | None) -> None:
         """Nothing is stopped for new content that podman refuses, and nothing starts without its data."""
-        if want is not None and step in (Step.INSTALL, Step.START):
+        if want and (step in (Step.INSTALL, Step.START) or (step is Step.UPDATE and have and have.is_job)):
             await self.volumes.check(want, is_installed=step is Step.START)
         if want is not None and want.desired == LAUNCHED and not (have and have.is_copy_of(want)):
             await self.quadlets.make(want)
@@ -356,7 +356,7 @@ class Agent:
                 raise NotUpError(text)
             why = f": {told}" if told != status else ""
             raise NotUpError(f"its new version did not come up, and the old one still runs{why}")
-        self.files.release(want.name, serialize(want.options))
+        self.files.release(want.name, serialize(want.options) + before * have.is_job)  # its run may yet read them
         new = make_local(want, await self.quadlets.make(want))
         now = self.local[want.name]
         self._set_local(want.name, replace(new, job=have.job, done=now.done, failed=now.failed, reloads=have.reloads))

@@ -53,6 +53,8 @@ READ_LATER = (
 """Options that systemd looks at only when their moment has come: a change of them needs no restart."""
 OF_FLEET = ("X-Fleet", "X-Flotilla")
 """Sections that say where a unit runs and whose it is, not what it does."""
+_IN_A_RUN = ("condition", "start-pre", "start")
+"""systemd's states of a job from the request to begin a run until its process has ended."""
 
 
 MADE_ONCE = re.compile(r".+\.(?:network|volume):.+")
@@ -174,11 +176,25 @@ def make_local(want: Assignment, services: Iterable[str]) -> Local:
     )
 
 
+def _keeps_data(new: Unit, old: Unit) -> bool:
+    return {*old.needs.data, *old.data_if_written} <= {*new.needs.data, *new.data_if_written}
+
+
 def choose_way(want: Assignment | None, have: Local | None, directory: Path, state: ActiveState) -> Way:
-    """Return how new content would reach a unit now. Reads its present file in ``directory``."""
-    if want is None or have is None or have.once or have.is_copy_of(want):
+    """Return how new content would reach a unit now. Reads its present file in ``directory``.
+
+    A scheduled job's run goes on as it has begun, and systemd starts the next one from the new file. It must end if it
+    has a volume that the new content lacks: the cluster would move or remove that without a look at the job.
+    """
+    if want is None or have is None or have.is_copy_of(want):
+        return Way.RESTART
+    is_scheduled_run = have.is_job and have.job == want.desired == LOADED and state.sub in _IN_A_RUN
+    if have.once and not is_scheduled_run:
         return Way.RESTART
     before = (directory / want.name).read_text(encoding="utf-8", errors="surrogateescape")
+    if is_scheduled_run:
+        new, old = Unit(want.name, want.options), Unit(want.name, tuple(parse_unit(before)))
+        return Way.REWRITE if new.is_job and _keeps_data(new, old) else Way.RESTART
     if digest_of(before) != have.digest:  # an update was cut off, and nobody knows how far it got
         way = Way.RELOAD if requirements(want.name, want.options).update_by == "reload" else Way.RESTART
     else:
@@ -205,7 +221,8 @@ def next_step(want: Assignment | None, have: Local | None, way: Way = Way.RESTAR
     if have is None:
         return Step.NOTHING if want is None else Step.INSTALL
     if want is None or not have.is_copy_of(want):
-        if want is not None and way is not Way.RESTART and not have.stopped and want.desired == have.job == LAUNCHED:
+        runs_on = want is not None and want.desired == have.job and (have.job == LAUNCHED or have.is_job)
+        if runs_on and way is not Way.RESTART and not have.stopped:
             return Step.UPDATE
         if not have.stopped:
             return Step.STOP
