@@ -51,8 +51,8 @@ class Proxy:
             finally:
                 for pump in pumps:
                     pump.cancel()
-                await asyncio.gather(*pumps, return_exceptions=True)
                 back.close()
+                await asyncio.gather(*pumps, return_exceptions=True)
         except OSError:
             return
         finally:

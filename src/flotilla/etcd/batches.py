@@ -5,17 +5,20 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
-from collections.abc import AsyncIterator, Sequence
-from contextlib import aclosing
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import aclosing, suppress
 
 from . import messages as e
 from .client import PAGE, Etcd, backoff
 from .messages import Json
 
-__all__ = ["await_change", "follow", "read_around", "write"]
+__all__ = ["await_change", "follow", "probe_watches", "read_around", "write"]
 
 log = logging.getLogger(__name__)
+
+PROBE_SECONDS = 5.0
 
 
 async def write(client: Etcd, operations: Sequence[Json]) -> None:
@@ -67,3 +70,12 @@ async def follow(client: Etcd, prefix: str, revision: int) -> AsyncIterator[tupl
         except e.EtcdError as exc:
             log.info("the watch of %s broke (%s), going on at revision %d", prefix, exc, revision)
             delay = await backoff(delay)
+
+
+async def probe_watches(get_client: Callable[[], Etcd]) -> None:
+    """Make a call now and then while there are watches, for ever. Only that moves them off a member that hangs."""
+    while True:
+        await asyncio.sleep(PROBE_SECONDS)
+        with suppress(e.EtcdError):  # no member answers, so the watches have no better place
+            if (client := get_client()).cluster.watches:
+                await client.call("/v3/kv/range", {**e.key_range(client.probe), "count_only": True})

@@ -454,31 +454,42 @@ class Etcd:
         Ends with :class:`EtcdError` when the stream is lost: watch again from the revision after the last batch, or, on
         :class:`Compacted`, list again. The member ends the stream itself when it has no leader any more.
         """
-        while True:
-            body = {"create_request": {**e.key_range(prefix, e.prefix_end(prefix)), "start_revision": str(revision)}}
-            async with aclosing(self._watch(body, is_movable=True)) as results:
-                async for index, result in results:
-                    if result.get("canceled"):
-                        compacted = f"compacted revision {result['compact_revision']}"
-                        raise e.Compacted(f"{self._endpoints[index]}: the watch starts before {compacted}")
-                    if not (result.get("created") or result.get("events")):
-                        continue
-                    revision = revision or int(result["header"]["revision"]) + 1
-                    yield (batch := _events(self._endpoints[index], result))
-                    revision = max(revision, batch[-1].revision + 1 if batch else 0)
+        body = {"create_request": {**e.key_range(prefix, e.prefix_end(prefix)), "start_revision": str(revision)}}
+        async with aclosing(self.watch_answers(body)) as results:
+            async for result in results:
+                if result.get("canceled"):
+                    raise e.Compacted(f"the watch starts before compacted revision {result['compact_revision']}")
+                if result.get("created") or result.get("events"):
+                    yield _events(result)
 
     async def watch_answers(self, body: Json, meter: streams.Meter | None = None) -> AsyncGenerator[Json, None]:
-        """What etcd answers to any request for a watch. It ends as :meth:`watch` does, or with a compacted revision."""
-        async with aclosing(self._watch(body, meter)) as results:
-            async for _index, result in results:
-                yield result
-                if result.get("canceled"):
-                    return
+        """Yield etcd's answers to a request for a watch, as one stream also when the watch moves to another member.
 
-    async def _watch(
-        self, body: Json, meter: streams.Meter | None = None, is_movable: bool = False
-    ) -> AsyncGenerator[tuple[int, Json], None]:
-        """Answers, each with the number of the endpoint that sends them. A movable one ends when it is to move."""
+        It ends as :meth:`watch` does, or with a compacted revision.
+        """
+        request, is_created = body["create_request"], False
+        revision = int(request.get("start_revision", 0))
+        while True:
+            # without reports of progress, a silent watch would go on at a revision that is compacted by then
+            resumed = {**request, "start_revision": str(revision), "progress_notify": True}
+            async with aclosing(self._watch({"create_request": resumed}, meter)) as results:
+                async for result in results:
+                    if result.get("canceled"):
+                        yield result
+                        return
+                    if result.get("created"):
+                        revision = revision or int(result["header"]["revision"]) + 1
+                        is_wanted, is_created = not is_created, True
+                    elif result.get("events"):
+                        revision, is_wanted = int(result["events"][-1]["kv"]["mod_revision"]) + 1, True
+                    else:
+                        revision = max(revision, int(result.get("header", {}).get("revision", 0)) + 1)
+                        is_wanted = bool(request.get("progress_notify"))
+                    if is_wanted:
+                        yield result
+
+    async def _watch(self, body: Json, meter: streams.Meter | None) -> AsyncGenerator[Json, None]:
+        """Yield the answers of one member. It ends without an error only when the watch is to move."""
         await self._prepare(_WATCH)
         last: e.EtcdError = e.Unreachable("no endpoint")
         token, late = self._token, False
@@ -492,13 +503,13 @@ class Etcd:
                 late = late or (isinstance(exc, e.Unreachable) and exc.late)
                 last = exc
                 continue
-            self.cluster.movable |= {response: index} if is_movable else {}
+            self.cluster.watches[response] = index
             try:
                 async with response, aclosing(self._results(endpoint, response, meter)) as results:
                     async for result in results:
-                        yield index, result
+                        yield result
             except e.EtcdError as exc:
-                if is_movable and response not in self.cluster.movable:
+                if response not in self.cluster.watches:
                     return
                 if self._username and any(said in str(exc) for said in _UNKNOWN_TOKEN):
                     self._token, self._anonymous = "", False
@@ -506,7 +517,7 @@ class Etcd:
                 self._turn_to((index + 1) % len(self._endpoints))
                 raise
             finally:
-                self.cluster.movable.pop(response, None)
+                self.cluster.watches.pop(response, None)
             raise e.Unreachable(f"{endpoint} ended the watch")
         if late:
             self._drop(token)
@@ -530,7 +541,6 @@ class Etcd:
     async def _results(
         self, endpoint: str, response: aiohttp.ClientResponse, meter: streams.Meter | None
     ) -> AsyncGenerator[Json, None]:
-        self.cluster.watches.add(response)
         try:
             async for line in streams.lines(response, meter):
                 answer = json.loads(line)
@@ -546,15 +556,13 @@ class Etcd:
                 yield result
         except (TimeoutError, aiohttp.ClientError, OSError, ValueError) as exc:
             raise e.Unreachable(f"{endpoint} broke the watch: {str(exc) or type(exc).__name__}") from None
-        finally:
-            self.cluster.watches.discard(response)
 
 
-def _events(endpoint: str, result: Json) -> tuple[e.WatchEvent, ...]:
+def _events(result: Json) -> tuple[e.WatchEvent, ...]:
     try:
         return tuple(map(e.event_of, result.get("events", ())))
     except ValueError as exc:
-        raise e.Unreachable(f"{endpoint} broke the watch: {exc}") from None
+        raise e.Unreachable(f"etcd broke the watch: {exc}") from None
 
 
 async def backoff(delay: float) -> float:

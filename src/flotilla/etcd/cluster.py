@@ -31,9 +31,8 @@ class Cluster:
     """0 for any number. Each watch has one of its own."""
     most_answer_bytes: int = 0
     """What is read of the answer to a call before :class:`TooLarge` is raised; 0 for any size."""
-    watches: set[aiohttp.ClientResponse] = field(default_factory=set)
-    movable: dict[aiohttp.ClientResponse, int] = field(default_factory=dict)
-    """Those of them that can go on elsewhere, with the numbers of their endpoints."""
+    watches: dict[aiohttp.ClientResponse, int] = field(default_factory=dict)
+    """The open ones, with the numbers of their endpoints."""
     closed: bool = False
     first: int = 0
     """The endpoint that answered last."""
@@ -52,6 +51,6 @@ class Cluster:
 
         A member that hangs keeps its connections open, so only calls show that its watches get nothing.
         """
-        for response in [one for one, own in self.movable.items() if own != index]:
-            del self.movable[response]
+        for response in [one for one, own in self.watches.items() if own != index]:
+            del self.watches[response]
             response.close()

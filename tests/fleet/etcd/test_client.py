@@ -19,7 +19,8 @@ from proxy import Proxy
 from support.etcd import EtcdProcess
 from support.wait import wait_async
 
-from flotilla.etcd import Etcd, EtcdError, ForeignCluster, Unreachable, follow, nearest_first, op_put
+from flotilla.etcd import Etcd, EtcdError, ForeignCluster, Unreachable, follow, nearest_first, op_put, probe_watches
+from flotilla.etcd.messages import event_of, key_range
 from flotilla.etcd.streams import keep_tcp_alive
 
 
@@ -354,3 +355,41 @@ async def test_an_idle_watch_leaves_a_member_that_hangs(etcd_url: str, monkeypat
     await client.close()
     for proxy in proxies:
         await proxy.stop()
+
+
+async def test_an_applications_watch_moves_unnoticed_although_it_makes_no_call(etcd_process, monkeypatch) -> None:
+    etcd_url = etcd_process.url
+    monkeypatch.setattr("flotilla.etcd.client.RETURN_SECONDS", 0.1)
+    monkeypatch.setattr("flotilla.etcd.batches.PROBE_SECONDS", 0.1)
+    proxy, writer, key = Proxy(etcd_url), Etcd([etcd_url], timeout=20), f"/lock-{time.monotonic_ns()}"
+    await proxy.start()
+    client = Etcd([proxy.url, etcd_url], timeout=2)
+    probe = asyncio.create_task(probe_watches(lambda: client))
+    answers = client.watch_answers({"create_request": key_range(key)})
+    async with asyncio.timeout(30):
+        assert (await anext(answers))["created"]
+        for change, endpoint in ((proxy.cut, 1), (proxy.heal, 0)):
+            change()
+            await wait_async("another member", 20, lambda endpoint=endpoint: client.cluster.first == endpoint)
+            await writer.txn([], [op_put(key, str(endpoint))])
+            (event,) = (await anext(answers)).pop("events")  # as the gateway does
+            assert (event_of(event).kv.value, [*client.cluster.watches.values()]) == (b"%d" % endpoint, [endpoint])
+    probe.cancel()
+    for close in (answers.aclose, client.close, writer.close, proxy.stop):
+        await close()
+
+
+@pytest.mark.parametrize("asked", [False, True])
+async def test_a_silent_watch_goes_on_at_the_last_report_of_progress(monkeypatch, asked: bool) -> None:
+    """Its first revision may be compacted by then, for which a lock would fail."""
+    starts, created, progress = [], {"header": {"revision": "4"}, "created": True}, {"header": {"revision": "90"}}
+
+    async def watch(body, _meter):
+        starts.append((body["create_request"]["start_revision"], body["create_request"]["progress_notify"]))
+        yield created
+        yield {"canceled": True} if starts[1:] else progress
+
+    monkeypatch.setattr(client := Etcd(["http://127.0.0.1:1"]), "_watch", watch)
+    answers = [one async for one in client.watch_answers({"create_request": {"progress_notify": asked}})]
+    assert starts == [("0", True), ("91", True)]
+    assert answers == [created, *[progress] * asked, {"canceled": True}]

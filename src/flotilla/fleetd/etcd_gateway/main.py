@@ -86,8 +86,9 @@ async def name_refused(server: Server, path: Path) -> None:
 
 
 async def _serve(listener: socket.socket, users: Path, credentials: Path) -> None:
-    server = Server(lambda address: find_application(users, address), Upstream(credentials).get_client)
-    tasks = {asyncio.create_task(name_refused(server, Path(RUNTIME, "warning")))}
+    get_client = Upstream(credentials).get_client
+    server = Server(lambda address: find_application(users, address), get_client)
+    tasks = {*map(asyncio.create_task, (name_refused(server, Path(RUNTIME, "warning")), e.probe_watches(get_client)))}
     listener.setblocking(False)
     notify("READY=1")
     while True:

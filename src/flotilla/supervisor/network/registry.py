@@ -203,6 +203,7 @@ class Registry:
         works = [
             *(self._watch(prefix, revision) for prefix in self._prefixes),
             self._watch_files(),
+            e.probe_watches(self.etcd),
             self._failed.wait(),
         ]
         tasks = [asyncio.ensure_future(work) for work in works]
