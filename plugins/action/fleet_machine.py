@@ -20,6 +20,7 @@ from ..plugin_utils._application import ClusterAction, Values
 # isort: split
 from ...src.flotilla.client.applications import Cluster
 from ...src.flotilla.client.relocation import Outcome, Relocation
+from ...src.flotilla.client.running_jobs import await_runs
 from ...src.flotilla.client.standbys import NoStandbyError, await_standbys, find_standbys
 from ...src.flotilla.common.unit.events import Events
 from ...src.flotilla.common.unit.records import KEPT, Machine, Unit, choose_machine, with_names
@@ -106,6 +107,10 @@ def failure(machine: Machine, outcome: Outcome, allow_downtime: bool) -> str:
     return f"machine {machine.id} {what}: {'; '.join(texts[:_MOST_TOLD] + more)}; {fix}{undo}"
 
 
+def _tell(machine: Machine, text: str) -> None:
+    Display().display(f"[{machine.name or machine.id}] {text}", stderr=True)
+
+
 def _follow(
     cluster: Cluster, relocation: Relocation, machine: Machine, machines: t.Sequence[Machine], asked: Values
 ) -> dict[str, t.Any]:
@@ -115,7 +120,7 @@ def _follow(
     def tell(outcome: Outcome) -> None:
         if (text := outcome.explain_wait()) not in told:
             told.add(text)
-            Display().display(f"[{machine.name or machine.id}] {text}", stderr=True)
+            _tell(machine, text)
 
     outcome = relocation.wait(lambda: Events(None), asked["timeout"], tell)  # a module brings no stream of events
     if error := failure(machine, outcome, asked["allow_downtime"]):
@@ -163,6 +168,8 @@ class ActionModule(ClusterAction):
         # Also when nothing changes: an earlier run may have failed, or not waited.
         keys = None if asked["drained"] is not None else list(asked["metadata"])
         waits = asked["wait"] and keys != []
+        if waits and todo.drain:
+            await_runs(cluster, [machine.id], lambda text: _tell(machine, text))
         relocation = Relocation(fleet, [wanted], keys, list_volumes=cluster.volume_statuses) if waits else None
         if todo.metadata:
             fleet.patch_metadata(machine.id, todo.metadata)

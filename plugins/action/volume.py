@@ -10,10 +10,13 @@ import typing as t
 from dataclasses import replace
 from functools import partial
 
+from ansible.utils.display import Display
+
 from ..plugin_utils._application import ClusterAction, Values
 
 # isort: split
 from ...src.flotilla.client.applications import Cluster
+from ...src.flotilla.client.running_jobs import await_runs
 from ...src.flotilla.common.unit.records import choose_machine
 from ...src.flotilla.deploy.data_operations import Deadline
 from ...src.flotilla.deploy.volumes import choose, follow_move, matching, poll_units
@@ -51,6 +54,9 @@ def _have(cluster: Cluster, asked: Values, deadline: Deadline, check_mode: bool)
     status = choose(statuses, name, asked["source"])
     if target is None or target.id == status.volume.machine:
         return _result(name, status.host, status.host)
+    if not (check_mode or status.volume.move):
+        await_runs(cluster, [status.volume.machine], partial(Display().display, stderr=True), status.volume.application)
+        deadline = Deadline(asked["timeout"])  # a run may have taken hours
     plan = cluster.move_volume(MoveRequest(status.volume.name, status.volume.machine, target.id, check_mode))
     await_up = partial(poll_units, cluster, deadline)
     warnings = [] if check_mode else follow_move(cluster, plan, deadline, await_up, partial(time.sleep, 1))

@@ -15,9 +15,10 @@ from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
 from test_operations import BACKUP, DB
-from test_running_jobs import read_notices
+from test_running_jobs import OVER, begin_run, read_notices
 from test_stale_states import JOB, deploy_job
 
+from flotilla.client import running_jobs
 from flotilla.fleetd.agent import job_runs
 from flotilla.fleetd.agent.job_runs import JobRuns, RefusedError
 from flotilla.fleetd.host.systemd import ActiveState
@@ -122,6 +123,29 @@ def test_a_run_that_was_cut_is_not_repeated(job: Job) -> None:
     assert job.shop.starts(JOB) == 0
     (notice,) = job.list_notices()
     assert "was cut in its run" in notice
+
+
+@pytest.mark.parametrize("runs_again", [False, True])
+def test_a_drain_begins_when_a_run_has_ended(job: Job, monkeypatch: pytest.MonkeyPatch, runs_again: bool) -> None:
+    cluster, machine, drained = job.shop.cluster, job.machine, []
+    job.begin("a1")
+    systemd = begin_run(job.shop)
+    assert job.on(machine).list_running() == {JOB: "a1"}
+
+    def end_at_the_second_look(_seconds: float) -> None:
+        drained.append(cluster.run(cluster.api.etcd.get(cluster.api.keys.drain(machine.id))))
+        if drained[1:] and runs_again:
+            time.sleep(1)  # runs are told apart by their seconds
+            job.begin("a2")
+        elif drained[1:]:
+            systemd.starting.clear()
+            cluster.call(lambda: systemd.on_state(JOB, OVER))
+            job.end("a1", "success 0")
+
+    monkeypatch.setattr(running_jobs, "time", mock.Mock(sleep=end_at_the_second_look))
+    monkeypatch.setattr("flotilla.fleetd.agent.stops.JOB_FINISH_SECONDS", 0.5)
+    assert "Waiting for the end of the job job of shop" in job.shop.ok("drain", machine.id)
+    assert (drained, bool(read_notices(job.shop))) == ([None, None], runs_again)
 
 
 def test_a_schedule_that_never_comes_is_refused(shop: Shop) -> None:

@@ -170,6 +170,17 @@ async def test_one_machine_after_the_other(rig: RebootRig) -> None:
     assert await rig.steps("b", 3) == ["lock", "drain", "reboot"]
 
 
+async def test_a_reboot_waits_for_one_run_of_each_job(rig: RebootRig) -> None:
+    runs = {"report.service": "1"}
+    rig.machines["a"].list_runs = lambda: runs
+    assert await rig.machines["a"].go_on() == ("wait", "the job report.service is running")
+    runs |= {"report.service": "2", "import.service": "3"}
+    assert await rig.machines["a"].go_on() == ("wait", "the job import.service is running")
+    assert rig.value(LOCK) == ""
+    del runs["import.service"]
+    assert await rig.steps("a", 3) == ["lock", "drain", "reboot"]
+
+
 async def test_the_warning_of_a_reboot_that_waits_outlasts_a_restart(
     rig: RebootRig, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -18,6 +18,7 @@ from ..messages.access import AccessChange, AccessList, AuditEntry, AuditLog
 from ..messages.errors import CtlError, ForbiddenError, RejectedError, UnreachableError, VersionError
 from ..messages.machine_calls import ReportNetwork, decode_reports, encode_request
 from ..messages.machine_requests import SLOW_SECONDS, MachineReport, MachineRequest
+from ..messages.overview import Overview
 from ..messages.protection import IS_PAUSED, BackupList, Operation, OperationRequest, Protection
 from ..messages.releases import Application, ApplicationList, ApplicationSummary, ClusterState, ReleaseStatus
 from ..messages.secrets import SecretChange, SecretExport, SecretInfo, SecretList
@@ -165,6 +166,14 @@ class Cluster:
 
     def applications(self) -> Sequence[ApplicationSummary]:
         return _decoded(ApplicationList, self._send(Request("GET", "/applications"))[0]).applications
+
+    def read_overview(self) -> Overview:
+        """Return all applications and machines; none from a fleetd that has yet to be upgraded to show them."""
+        ((status, answer),) = self._transport.send([Request("GET", "/overview")])
+        if status in NOT_THERE:
+            return Overview()
+        _require_success(status, answer)
+        return _decoded(Overview, answer)
 
     def state(self, application: str) -> ClusterState:
         return _decoded(ClusterState, self._send(Request("GET", f"/applications/{application}"))[0])

@@ -270,6 +270,7 @@ class Daemon:
             before_drain=self.registry.volumes.switch_over,
             updates=updates,
             has_tied_units=lambda: not assigned.known or any(map(is_tied, assigned.wanted.values())),
+            list_runs=self.job_runs.list_running,
         )
 
     def _on_state(self, name: str, state: ActiveState) -> None:

@@ -15,6 +15,7 @@ from typing import Any
 from ...client import wait
 from ...client.applications import Cluster
 from ...client.relocation import POSSIBLE, Outcome, Relocation
+from ...client.running_jobs import await_runs
 from ...client.session import Session, err, out
 from ...client.standbys import NoStandbyError, await_standbys, find_standbys
 from ...common.unit.name import is_machine_id
@@ -69,6 +70,8 @@ def drain(session: Session, arguments: list[str]) -> int:
     machines = _chosen(session, arguments)
     for machine in filter(session.machines().__contains__, machines):
         _name_volumes(session, machine)
+    if not session.options.on("no-block"):
+        await_runs(Cluster(session), machines, err)
     relocation = _follow_drain(session, machines, draining=True)
     for machine in machines:
         session.client.set_drain(machine, True, not session.options.on("keep-volumes"), machines)

@@ -13,6 +13,7 @@ from contextlib import closing
 from functools import partial
 
 from ...client import wait
+from ...client.running_jobs import await_runs
 from ...client.session import err, out, tell
 from ...deploy.data_operations import Deadline
 from ...deploy.volumes import choose, describe, follow_move
@@ -152,6 +153,8 @@ def move_command(context: Context) -> int:
     if target == source and not status.volume.move:
         out(f"{name} is on {status.host} already.")
         return 0
+    if not (given.dry_run or status.volume.move):
+        await_runs(context.cluster, [source], tell, status.volume.application)
     context.cluster.take_inventory(source)  # for the sizes
     plan = context.cluster.move_volume(MoveRequest(name, source, target, given.dry_run))
     _tell_plan(plan, status)

@@ -64,6 +64,11 @@ class JobRuns:
         if name.endswith(".timer") or name in self._records:
             self._changed.set()
 
+    def list_running(self) -> dict[str, str]:
+        """Return systemd's id of each run that is under way, by the name of its job."""
+        running = ((name, one) for name, one in self._records.items() if one.is_running)
+        return {name: one.invocation for name, one in running if not self._agent.states.is_at_rest(name)}
+
     def _find_timer(self, name: str) -> Assignment | None:
         """Return the timer of a job while it is to run here."""
         timer = self._agent.wanted(name_timer(name))

@@ -13,8 +13,8 @@ import asyncio
 import datetime
 import logging
 import random
-from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Literal
 from urllib.parse import urlsplit
@@ -162,6 +162,9 @@ class Rebooter:
     """On a system that updates itself."""
     has_tied_units: Callable[[], bool] = lambda: False
     """See :func:`is_tied`."""
+    list_runs: Callable[[], Mapping[str, str]] = dict
+    """Returns an id of each run that is under way on this machine, by the name of its job."""
+    _first_runs: dict[str, str] = field(default_factory=dict)
     _said: tuple[Step, str] = "rest", ""
     _waits_since: float = 0.0
     _asks_for_window: bool = False
@@ -216,13 +219,22 @@ class Rebooter:
             # a reboot may mend this machine's own fault
             others = [*missing.values(), *(text for name, text in sick.items() if name != own)]
             problems = unfinished or others or await self.members.problems()
+            problems = problems or (self._list_awaited_runs() if step == "lock" else [])
             step, reason = next_step(replace(seen, problems=tuple(problems)))
+        if step != "wait":
+            self._first_runs.clear()
         if self.updates:
             self.updates.refusal = reason or "reboot_window is closed, or this machine has been booted in it"
             if step == "rest" and (seen.requested or self.updates.has_failed):
                 self.updates.answer(may_reboot=False)
         await self._take(step, lock if seen.is_holder else None, drain if seen.drained_by_reboot else None)
         return step, reason
+
+    def _list_awaited_runs(self) -> list[str]:
+        """Return a sentence for each run that the drain would cut. Only one of each job counts, as some never pause."""
+        runs = self.list_runs()
+        self._first_runs = {**runs, **self._first_runs}
+        return [f"the job {name} is running" for name, run in runs.items() if self._first_runs[name] == run]
 
     def _choose_window(self) -> Window | None:
         """Only the user can allow a reboot that stops a service, or costs etcd its quorum."""

@@ -117,6 +117,7 @@ def look(units: t.Sequence[dict[str, t.Any]] = (), *found: dict[str, str]) -> li
 DRAIN = Exchange("POST", f"/fleet/v1/machines/{M1}/drain?volumes=move", status=204)
 # A repeated drain first looks for replicas whose final backup has failed.
 NONE_KEPT = look()[0]
+NO_RUN = look()[1]
 NO_STANDBY = Exchange("GET", "/fleet/v1/volumes", answer={})
 HERE = placed("a.service", "launched", "launched")
 MOVED = {**HERE, "machineID": M2, "moved": f"leaves machine {M1}, which is being drained"}
@@ -134,6 +135,7 @@ def at_once(monkeypatch):
 def test_a_drain_waits_until_the_machine_is_empty_and_its_units_are_up(run_action, api):
     server = api(
         one_machine(name="core-01"),
+        NO_RUN,
         DRAIN,
         *look([HERE], state("a.service")),
         *look([MOVED], state("a.service", "activating", "start-pre", M2)),
@@ -155,7 +157,7 @@ def test_a_drain_waits_until_the_machine_is_empty_and_its_units_are_up(run_actio
     ],
 )
 def test_a_drain_fails_for_a_unit_that_is_down_unless_that_is_allowed(run_action, api, again, seen, why):
-    run = [one_machine(name="core-01", draining=again), *([NONE_KEPT, NO_STANDBY] if again else [DRAIN]), *seen]
+    run = [one_machine(name="core-01", draining=again), *([NONE_KEPT, NO_STANDBY] if again else [NO_RUN, DRAIN]), *seen]
     server = api(*run, *run, NO_STANDBY)
     result = run_action("fleet_machine", endpoint=server.url, machine=M1, drained=True)
     assert result["failed"]
@@ -182,7 +184,9 @@ def test_a_drain_fails_while_no_other_machine_has_the_standby_copy(run_action, a
         return Exchange("GET", "/fleet/v1/volumes", answer={"volumes": [copy, data]})
 
     due = {"verdict": {"finding": "failed", "evidence": "it is drained"}, "is_pending": True}
-    server = api(one_machine(), DRAIN, *look(), list_volumes(**due), list_volumes(**due, error="its copy fails"))
+    server = api(
+        one_machine(), NO_RUN, DRAIN, *look(), list_volumes(**due), list_volumes(**due, error="its copy fails")
+    )
     result = run_action("fleet_machine", endpoint=server.url, machine=M1, drained=True)
     assert result["msg"].endswith("is drained. shop runs, but its copy fails")
 
@@ -219,9 +223,16 @@ def test_a_timeout_is_no_downtime_that_could_be_allowed(run_action, api, seen):
 
 def test_a_drain_does_not_wait_for_a_job_that_has_finished(run_action, api):
     job = {**HERE, "currentState": "inactive", "reason": "has run to completion"}
-    server = api(one_machine(), DRAIN, *look([job]), NO_STANDBY)
+    server = api(one_machine(), NO_RUN, DRAIN, *look([job]), NO_STANDBY)
     result = run_action("fleet_machine", endpoint=server.url, machine=M1, drained=True, timeout=1e-6)
     assert (result.get("failed"), result["homeless"]) == (None, {})
+
+
+def test_a_fleetd_that_cannot_tell_of_runs_is_drained(run_action, api):
+    starting = look([], state("a.service", "activating", "start"))[1]
+    too_old = Exchange("GET", "/fleet/v1/overview", status=404, answer={"error": {"code": 404, "message": ""}})
+    server = api(one_machine(), starting, too_old, DRAIN, *look(), NO_STANDBY)
+    assert run_action("fleet_machine", endpoint=server.url, machine=M1, drained=True)["machine"]["draining"]
 
 
 def test_metadata_are_set_in_one_request(run_action, api):
@@ -244,7 +255,7 @@ def test_check_mode_only_looks_at_the_machine(run_action, api):
 def test_upstreams_fleet_cannot_drain(run_action, api):
     gone = {"error": {"code": 404, "message": ""}}
     server = api(
-        one_machine(), Exchange("POST", f"/fleet/v1/machines/{M1}/drain?volumes=move", status=404, answer=gone)
+        one_machine(), NO_RUN, Exchange("POST", f"/fleet/v1/machines/{M1}/drain?volumes=move", status=404, answer=gone)
     )
     result = run_action("fleet_machine", endpoint=server.url, machine="f", drained=True)
     assert "this fleetd cannot drain machines: it has no such resource" in result["msg"]
