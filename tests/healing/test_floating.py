@@ -42,7 +42,7 @@ def test_an_address_in_the_machines_network(shop: Application, lab: Lab) -> None
         lab.fleetctl(f"undrain {first}")
         time.sleep(5)
     (second,) = holders(lab, address)
-    assert (second != first, drained.failed) == (True, 0)
+    assert (second != first, drained.failures) == (True, [])
 
     with requesting(lambda: get(address, seconds=0.3)[0] == 200) as cut:
         lab.kill(second)

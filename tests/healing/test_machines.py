@@ -134,5 +134,5 @@ def test_no_request_fails_while_etcd_stalls(shop: Application, lab: Lab) -> None
                     stalled.enter_context(fault(lab, host, "etcd stalls"))
                 time.sleep(12)
             time.sleep(8)
-    print(f"while etcd stalls: {seen.failed} of {seen.failed + len(seen.answered)} requests failed")
-    assert seen.failed == 0
+    print(f"while etcd stalls: {len(seen.answered)} requests were answered")
+    assert seen.failures == []

@@ -66,7 +66,8 @@ def flooding(wild: Application, calm: Application, notice: str, hosts: int = 1) 
         lab.etcdctl("endpoint health --cluster")
         assert "the service calm" not in lab.fleetctl("notices", check=False)
         wild.flotilla("down", "--volumes", "--yes")
-    assert (seen.failed, lab.on_all(STARTS)) == (0, starts)
+    assert seen.failures == []
+    assert lab.on_all(STARTS) == starts
     lines = calm.flotilla("logs", "--no-log-prefix", "web").splitlines()
     assert (lines.count("order 4711 paid"), lines.count(f"{7:040000}")) == (3, 3)
 

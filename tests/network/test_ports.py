@@ -72,7 +72,7 @@ def test_connections_are_delayed_while_a_service_with_a_volume_is_updated(shop: 
         deploy("new")
         ended = time.monotonic()
         wait("connections after the update", 60, lambda: min(inner.answered[-1], outer.answered[-1]) > ended)
-    assert (inner.failed, outer.failed, ask(*everywhere(lab), line="")) == (0, 0, ["new"] * 3)
+    assert (inner.failures, outer.failures, ask(*everywhere(lab), line="")) == ([], [], ["new"] * 3)
     assert min(inner.gap, outer.gap) > 3
     shop.flotilla("stop", "db")
     begun = time.monotonic()

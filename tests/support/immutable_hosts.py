@@ -36,8 +36,8 @@ def no_request_fails(lab: Lab) -> Iterator[None]:
     wait("the site", 60, ask)
     with requesting(ask) as requests:
         yield
-    print(f"{requests.failed} of {len(requests.answered)} requests failed; the longest gap was {requests.gap:.1f} s")
-    assert requests.failed == 0
+    print(f"{len(requests.answered)} requests were answered; the longest gap was {requests.gap:.1f} s")
+    assert requests.failures == []
 
 
 def open_window(lab: Lab) -> None:

@@ -96,10 +96,10 @@ def get(address: str, path: str = "/", port: int = 80, seconds: float = 10, **he
 
 @dataclass
 class Requests:
-    """When requests were answered, and how many were not."""
+    """When requests were answered, and when and why the others were not."""
 
     answered: list[float] = field(default_factory=list)
-    failed: int = 0
+    failures: list[str] = field(default_factory=list)
 
     @property
     def gap(self) -> float:
@@ -113,11 +113,14 @@ def requesting(ask: Callable[[], object]) -> Iterator[Requests]:
 
     def loop() -> None:
         while not end.wait(0.05):
-            with contextlib.suppress(OSError):
-                if ask():
-                    result.answered.append(time.monotonic())
-                    continue
-            result.failed += 1
+            try:
+                cause = "" if ask() else "a wrong answer"
+            except OSError as error:
+                cause = repr(error)
+            if cause:
+                result.failures.append(f"{time.strftime('%T')} {cause}")
+            else:
+                result.answered.append(time.monotonic())
 
     (thread := threading.Thread(target=loop)).start()
     try:
