@@ -276,21 +276,14 @@ def test_two_failovers_keep_every_commit_and_a_copy_waits_for_nobody(pair):
     assert (pair.data / "postgresql.conf").read_text().count("settings/shop") == 1
 
 
-def test_a_log_stays_out_of_the_pools_file_and_one_that_is_in_there_still_counts(pair, monkeypatch):
+def test_a_log_stays_out_of_the_pools_file(pair, monkeypatch):
     outside, inside = pair.top / "engine/flotilla-logs/shop", pair.top / "pool/shop"
-    with monkeypatch.context() as earlier:
-        earlier.setattr(pool, "locate_logs", pool.folder_of)
-        pair.receive()
-    pair.require()
-    snapshot = pair.take_snapshot()
-    pair.insert(5, segments=1)
-    assert pair.fail_over(snapshot) == 5
     build, modes = pair._build_receiver, []
     monkeypatch.setattr(
         received_logs, "_build_container", lambda *given: modes.append(outside.parent.stat().st_mode) or build(*given)
     )
     pair.receive()
-    assert ([*inside.iterdir()], [*outside.iterdir()], modes) == ([inside / "log-1"], [outside / "log-2"], [0o40700])
+    assert ([*inside.iterdir()], [*outside.iterdir()], modes) == ([], [outside / "log-1"], [0o40700])
     received_logs.remove(SHOP)
     assert [*inside.iterdir(), *outside.iterdir()] == []
 

@@ -100,15 +100,13 @@ def list_relays(application: str, last: float = float("inf")) -> list[Path]:
 
 
 def locate(application: str, number: int) -> Path:
-    """Return the folder of a log. One that has begun in the pool's file stays there."""
-    inside = pool.folder_of(application) / f"{_LOG}{number}"
-    return inside if inside.exists() else pool.locate_logs(application) / inside.name
+    """Return the folder of a log."""
+    return pool.locate_logs(application) / f"{_LOG}{number}"
 
 
 def _list_folders(application: str) -> list[Path]:
     """Return the folders of all of an application's logs."""
-    places = {pool.folder_of(application), pool.locate_logs(application)}
-    return sorted(folder for place in places for folder in place.glob(f"{_LOG}*"))
+    return sorted(pool.locate_logs(application).glob(f"{_LOG}*"))
 
 
 def split_password(password: str) -> tuple[str, str]:
