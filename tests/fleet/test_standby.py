@@ -429,3 +429,4 @@ def test_a_standby_machine_that_is_away_is_one_notice(shop: Shop, second: str) -
     shop.refused("up", "--monitor=0")
     (notice,) = shop.list_data_notices()
     assert ("its standby copy fails" in notice, "is not present" in notice) == (True, True)
+    assert status(shop).standby.verdict.evidence == status(shop).standby.error

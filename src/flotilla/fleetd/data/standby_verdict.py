@@ -149,11 +149,12 @@ def _describe_commits(own: Protected, users: Users, records: ClusterRecords) -> 
 
 def judge_standby(own: Protected, users: Users, records: ClusterRecords) -> Verdict:
     """Return whether a failover would work now. The verdict's time is that of the copy."""
+    error = _get_error(own, records)
     if own.error or (copy := own.copy) is None:
-        error = _get_error(own, records)
         return Verdict(Finding.FAILED, error) if error else Verdict(evidence="it has no standby copy yet")
     if failure := _find_failure(own, copy, users, records):
-        return Verdict(Finding.FAILED, failure, copy.time)
+        # where the last copy has failed for the same cause, all readers get one sentence
+        return Verdict(Finding.FAILED, error if error.endswith(failure) else failure, copy.time)
     if doubt := _find_doubt(own, copy, records):
         return Verdict(Finding.UNKNOWN, doubt, copy.time)
     evidence = f"{records.host_name(copy.machine)} has a copy, and has passed its check"
@@ -217,7 +218,7 @@ def list_standby_notices(records: ClusterRecords) -> Iterator[Notice]:
         verdict, subject = standby.verdict, f"{name} standby check"
         if error:
             yield Notice("release", f"{name} standby", f"{name}: {error}", lasts=SOON)
-        if copy is None or verdict.evidence == error or error.endswith(f": {verdict.evidence}"):
+        if copy is None or verdict.evidence == error:
             continue
         if verdict.has_failed:
             may_reboot = records.is_gone(copy.machine) or copy.machine in records.draining
