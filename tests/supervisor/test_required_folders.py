@@ -11,7 +11,7 @@ import pytest
 from flotilla.messages.volume_calls import CheckVolumes
 from flotilla.messages.volumes import Volume
 from flotilla.node import required_volumes, storage, volume_tasks
-from flotilla.supervisor import host, standby_mount
+from flotilla.supervisor import host
 from flotilla.supervisor.inspection import Inspection, Mounted
 from flotilla.supervisor.unit_containers import UnitContainers
 
@@ -22,7 +22,7 @@ UNIT = "shop-db@1.service"
 def data(tmp_path, monkeypatch):
     monkeypatch.setattr(host, "ROOT", "")
     monkeypatch.setattr(host, "STATE", tmp_path / "run")
-    monkeypatch.setattr(standby_mount, "UNIT_FILES", str(tmp_path))
+    monkeypatch.setattr(host, "UNIT_FILES", str(tmp_path))
     monkeypatch.setattr(required_volumes, "FOLDER", str(tmp_path / "required"))
     monkeypatch.setattr(storage, "FOLDER_MARKERS", tmp_path / "markers")
     monkeypatch.setattr(volume_tasks, "STATE", tmp_path / "state")

@@ -10,7 +10,8 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from ..common.layout import RUNTIME
+from ..common.layout import RUNTIME, UNIT_FILES
+from ..common.unit.file import Requirements, parse_unit, requirements
 from ..runtime.child_process import start_child
 from .network.system import CommandError
 
@@ -23,6 +24,14 @@ ROOT = "/proc/1/root"
 def locate(path: str) -> Path:
     """Return the path at which this process sees a file as the machine does."""
     return Path(ROOT + os.path.realpath(path))  # an absolute link below ROOT would lead back into the sandbox
+
+
+def read_needs(unit: str) -> Requirements:
+    """Return what the file of a unit on this machine asks for. Raises OSError."""
+    try:
+        return requirements(unit, parse_unit(locate(f"{UNIT_FILES}/{unit}").read_bytes()))
+    except (FileNotFoundError, IsADirectoryError):  # fleetd has not made it, or the container is of no unit
+        return Requirements()
 
 
 async def run_outside(*words: str, seconds: int = 60) -> str:

@@ -10,8 +10,6 @@ from __future__ import annotations
 
 import contextlib
 
-from ..common.layout import UNIT_FILES
-from ..common.unit.file import Requirements, parse_unit, requirements
 from ..messages.commit_logs import SETTINGS_FOLDER, SETTINGS_MOUNT
 from ..messages.volumes import POOL_FOLDER
 from ..node.databases import postgres_servers
@@ -21,20 +19,12 @@ from . import host
 from .inspection import Inspection
 
 
-def read_needs(unit: str) -> Requirements:
-    """Return what the file of a unit on this machine asks for. Raises OSError."""
-    try:
-        return requirements(unit, parse_unit(host.locate(f"{UNIT_FILES}/{unit}").read_bytes()))
-    except (FileNotFoundError, IsADirectoryError):  # fleetd has not made it, or the container is of no unit
-        return Requirements()
-
-
 def provide(application: str, unit: str) -> list[Mount]:
     """Make the folder and return its mount, if a unit has a standby. Raises OSError.
 
     One whose data are in the pool for their backups gets it too: nothing restarts that when it gets a standby.
     """
-    needs, pool = read_needs(unit), host.locate(f"{POOL_FOLDER}/{application}")
+    needs, pool = host.read_needs(unit), host.locate(f"{POOL_FOLDER}/{application}")
     if not (application and (needs.standby or (needs.data and any(pool.glob("live-*"))))):
         return []
     host.locate(source := f"{SETTINGS_FOLDER}/{application}").mkdir(parents=True, exist_ok=True)
@@ -46,7 +36,7 @@ def is_needed_by(container: Inspection) -> bool:
     """Whether a stopped container has to be replaced, as its database could not stream without the mount."""
     if container.pid or any(one.target == SETTINGS_MOUNT for one in container.mounts):
         return False
-    volumes = [one.source for one in container.mounts if one.volume] if read_needs(container.unit).standby else []
+    volumes = [one.source for one in container.mounts if one.volume] if host.read_needs(container.unit).standby else []
     with contextlib.suppress(OSError):  # its start says what is wrong with them
         return any(postgres_servers.NAME in find_databases(host.locate(source)).values() for source in volumes)
     return False

@@ -24,7 +24,6 @@ from .calls import Call
 from .containers import is_alive
 from .factory import Factory
 from .inspection import Inspection
-from .standby_mount import read_needs
 
 log = logging.getLogger(__name__)
 #: Seconds for which the last output of a container is waited for, and how often while its copy makes progress.
@@ -163,7 +162,7 @@ class UnitContainers:
                 (self.folder / "running" / container.id).write_text(f"{container.pid} {container.stop_signal:d}\n")
             for mount in (one for one in container.mounts if one.volume):
                 required_volumes.require(self.unit, mount.volume, mount.source)
-            for folder in filter(is_folder, read_needs(self.unit).data):
+            for folder in filter(is_folder, host.read_needs(self.unit).data):
                 if any(covers(folder, mount.source) for mount in container.mounts):  # others are of its neighbours
                     required_volumes.require(self.unit, folder, str(host.locate(folder)))
         self._copy_output(container)
