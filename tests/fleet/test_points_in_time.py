@@ -200,6 +200,16 @@ def test_other_files_come_from_the_later_of_snapshot_and_backup(database, shop, 
         assert f"are from the {source} of 1970" in shop.ok("restore", "--dry-run", f"--time=@{second}")
 
 
+def test_no_log_is_sent_for_a_restore_that_no_backup_can_serve(database, shop, uploads):
+    database.deploy("standby: 1h" + BACKUP)
+    made = await_backups(shop, 1)
+    wait("its window", SECONDS, lambda: uploads, pause=1)
+    shop.cluster.backups[:] = [replace(made, id="old", time=1000.5)]
+    time.sleep(1.1)  # the second of the backup stands for that
+    assert "are from the snapshot of 1970" in shop.ok("restore", "--dry-run", f"--time=@{int(time.time())}")
+    assert not any(call.is_urgent for _time, call in uploads)
+
+
 def test_no_log_goes_to_a_target_that_removes_nothing(database, shop, uploads):
     database.deploy("standby: 1h" + BACKUP + ", keep: forever")
     assert (await_backups(shop, 1).log, uploads) == (0, [])

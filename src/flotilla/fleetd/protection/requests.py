@@ -187,7 +187,7 @@ class Requests:
         own = [one for one in listing.backups if one.is_own is not False]
         backups = own if own and own[0].time < second else listing.backups
         backups = [one for one in backups if one.time > search.taken]
-        if not request.settings or request.settings == deployment.backup_settings:
+        if backups and (not request.settings or request.settings == deployment.backup_settings):
             await search.send_log(settings, second)
         for backup, window in reversed(
             await search.ask_target(_list_readers(records, name, request.machine), settings, backups)
