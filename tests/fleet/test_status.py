@@ -183,3 +183,29 @@ def test_a_machine_that_is_gone_is_drained_by_the_name_that_status_shows(shop: S
     assert "machine core-d is gone" in shop.refused("status")
     shop.ok("drain", "core-d")
     assert "core-d" not in shop.ok("status")
+
+
+def test_all_commands_know_a_gone_machine_and_a_dry_drain_says_what_waits_for_it(shop: Shop) -> None:
+    text = "name: shop\nservices: {db: {image: db, volumes: ['data:/data']}, web: {image: web}}\nvolumes: {data: }"
+    (shop.folder / "compose.yaml").write_text(text)
+    shop.ok("up")
+    (machine,) = (one for one in shop.cluster.machines if "shop-db@1.service" in one.agent.local)
+    name, api = f"core-{machine.id[0]}", shop.cluster.api
+    shop.cluster.run(api.etcd.txn([], [op_put(api.keys.notices, encode(Record(machines={machine.id: f"{name}/"})))]))
+    shop.cluster.run(machine.die())
+    wait("its notice", SECONDS, lambda: f"machine {name} is gone" in shop("status")[1], pause=0.3)
+    said = wait("the wait", SECONDS, lambda: (answer := shop("drain", "--dry-run", name))[0] and answer[1], pause=0.3)
+    assert said.splitlines()[1:] == [
+        f"With {name} drained, db-1 of shop would go on waiting (sticks to machine {name}, which is not present)"
+    ]
+    assert f"Machine {name} is gone" in shop.refused("volume", "move", "shop_data", name)
+
+
+def test_the_names_of_the_folders_inventory_work_in_commands(shop: Shop) -> None:
+    address = shop.cluster.machines[0].ip
+    hosts = f"node-1: {{ansible_host: {address}}}, node-2: {{ansible_host: core-b.example}}, node-3: "
+    (shop.folder / "inventory.yml").write_text(f"machines: {{hosts: {{node-1: }}}}\nall: {{hosts: {{{hosts}}}}}")
+    assert "With core-a, core-b drained" in shop.ok("drain", "--dry-run", "node-1", "node-2")
+    assert "There is no machine node-3" in shop.refused("drain", "node-3")
+    (shop.folder / "inventory.yml").write_text("all: [")
+    assert "There is no machine node-1" in shop.refused("drain", "node-1")

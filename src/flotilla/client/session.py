@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
@@ -65,6 +65,8 @@ class Session:
         self.is_of_flotilla = is_of_flotilla
         """Whether its output is that of ``flotilla``, which speaks of replicas and host names."""
         self.options = options
+        self.find_host: Callable[[str], str] = lambda _name: ""
+        """Returns the address or DNS name of what an inventory calls so, or ""."""
         self._client: Client | None = None
         self._machines: dict[str, Machine] | None = None
         self._names: dict[str, str] = {}
@@ -190,24 +192,37 @@ class Session:
                 text = text.replace(machine_id, self._names.get(machine_id, machine_id))
         return text
 
-    def find_machine(self, text: str) -> Machine | None:
-        """The machine of this name or address, or whose id begins so; more than one is an error."""
-        if text in self.machines():
-            return self.machines()[text]
-        matches = [machine for machine in self.machines().values() if machine.is_called(text)]
+    def _choose(self, machines: Iterable[Machine], text: str) -> Machine | None:
+        known = list(machines)
+        matches = [one for one in known if one.id == text] or [one for one in known if one.is_called(text)]
+        if not matches and known and (host := self.find_host(text)):
+            matches = [one for one in known if host == one.primary_ip or one.name in (host, host.partition(".")[0])]
         if len(matches) > 1:
             ids = ", ".join(sorted(f"{machine.id} {machine.name}".strip() for machine in matches))
             raise CtlError(f"More than one machine is called {text}, give the id: {ids}")
         return matches[0] if matches else None
 
-    def machine(self, text: str) -> Machine:
+    def _list_gone(self) -> list[Machine]:
+        """Return the machines that the cluster misses. Upstream's fleetd tells of none."""
+        status, overview = self.client.exchange("GET", "/overview", None)
+        gone = (one for one in overview.get("machines", ()) if one["state"] == "gone") if status < 300 else ()
+        return [Machine(one["id"], one["address"], {}, name=one["name"]) for one in gone]
+
+    def find_machine(self, text: str, may_be_gone: bool = False) -> Machine | None:
+        """The machine of this name or address, or whose id begins so; more than one is an error.
+
+        The name is its host's, or else the inventory's. A present machine comes before one that is gone.
+        """
+        machine = self._choose(self.machines().values(), text)
+        return machine or (self._choose(self._list_gone(), text) if may_be_gone else None)
+
+    def machine(self, text: str, may_be_gone: bool = False) -> Machine:
         """As :meth:`find_machine`, where none is an error too."""
-        machine = self.find_machine(text)
-        if machine is None:
-            hint = (
-                "see flotilla status" if self.is_of_flotilla else "see fleetctl list-machines --fields=machine,host,ip"
-            )
+        hint = "see flotilla status" if self.is_of_flotilla else "see fleetctl list-machines --fields=machine,host,ip"
+        if (machine := self.find_machine(text, may_be_gone=True)) is None:
             raise CtlError(f"There is no machine {text}: {hint}")
+        if not (may_be_gone or machine.id in self.machines()):
+            raise CtlError(f"Machine {text} is gone: switch it on, or {hint} for another")
         return machine
 
 

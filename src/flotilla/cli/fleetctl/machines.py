@@ -39,13 +39,10 @@ _NAMES = 5  # units named in a line that tells what is left
 
 
 def _chosen(session: Session, arguments: list[str]) -> list[str]:
-    """Ids of the machines; one that is switched off is known by its whole id only."""
+    """Ids of the machines; one that is switched off and not missed is known by its whole id only."""
     if not arguments:
         raise UsageError("No machine given")
-    ids = [
-        text if session.find_machine(text) is None and is_machine_id(text) else session.machine(text).id
-        for text in arguments
-    ]
+    ids = [text if is_machine_id(text) else session.machine(text, may_be_gone=True).id for text in arguments]
     return list(dict.fromkeys(ids))
 
 

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
 from ...client.session import out
@@ -22,16 +23,20 @@ _ALARM_SECONDS = 120.0
 _VARIABLES = {"command": "fleet_notify_command", "heartbeat": "fleet_heartbeat_url"}
 
 
-def _find_gone(context: Context) -> dict[str, str]:
-    """Return the ids of the machines on the command line that status shows as gone, by what they are called there."""
-    absent = [text for text in context.arguments.machines if context.session.find_machine(text) is None]
-    gone = [one for one in fetch_overview(context, []).machines if one.state == "gone"] if absent else []
-    return {text: one.id for text in absent for one in gone if text in (one.name, one.address, one.id)}
+def _predict_drain_of_gone(context: Context, name: str) -> int:
+    """Exit with 1 if a replica waits for the machine with this name, as the drain would."""
+    out(f"{name} is gone, so nothing would move")
+    names_it = re.compile(rf"machine {re.escape(name)}(?![\w.-])").search
+    replicas = ((one.name, replica) for one in fetch_overview(context, []).applications for replica in one.replicas)
+    waiting = [(application, one) for application, one in replicas if one.state == "waiting" and names_it(one.reason)]
+    for application, replica in waiting:
+        out(f"With {name} drained, {replica.name} of {application} would go on waiting ({replica.reason})")
+    return int(bool(waiting))
 
 
-def _predict_drain(context: Context, names: Sequence[str]) -> int:
+def _predict_drain(context: Context, ids: Sequence[str]) -> int:
     """Exit with 1 if a service would be down."""
-    query = [("drain", context.session.machine(text).id) for text in names]
+    query = [("drain", machine) for machine in ids]
     loss = fetch_overview(context, [*query, ("volumes", "keep" if context.arguments.keep_volumes else "move")]).drain
     if loss is None:
         raise CtlError("this fleetd cannot try a drain: run site.yml")
@@ -42,13 +47,15 @@ def _predict_drain(context: Context, names: Sequence[str]) -> int:
 
 def drain_command(context: Context) -> int:
     context.set_flags(COMMANDS["drain"].flags, keep_volumes=context.arguments.keep_volumes)
-    gone = _find_gone(context)
+    session, names = context.session, context.arguments.machines
     if not context.arguments.dry_run:
-        return machines.drain(context.session, [gone.get(text, text) for text in context.arguments.machines])
-    for text in gone:
-        out(f"{text} is gone, so nothing would move")
-    present = [text for text in context.arguments.machines if text not in gone]
-    return _predict_drain(context, present) if present else 0
+        return machines.drain(session, names)
+    chosen = {machine.id: machine for machine in (session.machine(text, may_be_gone=True) for text in names)}
+    statuses = [
+        _predict_drain_of_gone(context, one.name) for one in chosen.values() if one.id not in session.machines()
+    ]
+    present = [machine for machine in chosen if machine in session.machines()]
+    return max([*statuses, _predict_drain(context, present) if present else 0])
 
 
 def undrain_command(context: Context) -> int:

@@ -52,6 +52,22 @@ def _in_background(work: Callable[[], object]) -> Iterator[None]:
         raise errors[0]
 
 
+def _find_host(name: str) -> str:
+    """Return the address of a host of the nearest inventory, or "". The cluster knows only the hosts' own names."""
+    from pathlib import Path
+
+    from ...compose.documents import read_documents
+    from ...compose.install import ComposeError
+    from ..fleetctl.folder_cluster import INVENTORY
+    from .init_inventory import find_host
+
+    with contextlib.suppress(OSError, ComposeError):  # the caller says that there is no such machine
+        paths = (folder / INVENTORY for folder in (Path.cwd(), *Path.cwd().parents))
+        if path := next(filter(Path.exists, paths), None):
+            return find_host(next(iter(read_documents(str(path))), None), name)
+    return ""
+
+
 class Context:
     """One run of a command."""
 
@@ -63,6 +79,7 @@ class Context:
                 options.put(flag.name, flag.read(given[flag.name], f"--{flag.name}"))
         complete_options(options, os.environ, connects=given.get("verb") not in ("init", "completion"))
         self.session = Session(options, is_of_flotilla=True)
+        self.session.find_host = _find_host
         self.files: list[str] = [*given.get("files", ()), *given.get("more_files", ())]
         self._env_files: list[str] = [*given.get("env_file", ()), *given.get("more_env_file", ())]
         self._profiles: list[str] = [*given.get("profile", ()), *given.get("more_profile", ())]

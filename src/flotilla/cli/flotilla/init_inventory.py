@@ -118,6 +118,12 @@ def list_missing(inventory: Any, logins: Sequence[Login]) -> list[str]:
     return [one.host for one in logins if one.host not in known]
 
 
+def find_host(inventory: Any, name: str) -> str:
+    """Return the address or DNS name that an inventory gives the host of this name, or ""."""
+    given = (inner(_get_hosts(group).get(name), ["ansible_host"]) for _name, group in _list_groups(inventory))
+    return _spell(str(next(filter(None, given), "")))
+
+
 def count_hosts(inventory: Any, name: str) -> int:
     """Return how many hosts a group of an inventory has, with those of the groups in it."""
     groups, names = _list_groups(inventory), {name}

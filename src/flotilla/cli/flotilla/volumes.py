@@ -43,7 +43,9 @@ from .show import format_minute, print_records
 
 def chosen(context: Context, statuses: Sequence[VolumeStatus], name: str, machine: str) -> VolumeStatus:
     """Return the volume that a name means, on the machine with this name or id if one is given. Raises CtlError."""
-    return choose(statuses, name, machine, context.given_name)
+    is_listed = not machine or any(machine == one.host or one.volume.machine.startswith(machine) for one in statuses)
+    found = None if is_listed else context.session.find_machine(machine, may_be_gone=True)
+    return choose(statuses, name, found.id if found else machine, context.given_name)
 
 
 def take_inventory(context: Context) -> Sequence[VolumeStatus]:
