@@ -7,6 +7,7 @@ import io
 import json
 import re
 import shlex
+import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -21,7 +22,7 @@ from support.wait import wait
 from flotilla.etcd import Unreachable
 from flotilla.fleetd.data.standby_verdict import _predates_upgrade
 from flotilla.fleetd.data.work import Worker
-from flotilla.fleetd.releases.database_steps import DatabaseSteps
+from flotilla.fleetd.releases.database_steps import AWAIT_RECOVERY, DatabaseSteps
 from flotilla.messages import data_calls
 from flotilla.messages import database_calls as calls
 from flotilla.messages.machine_requests import Image
@@ -416,3 +417,29 @@ def test_the_next_leader_stops_no_database_that_has_its_new_version(postgres, sh
     monkeypatch.setattr(DatabaseSteps, "follow", break_once)
     shop.ok("up", ACCEPT)
     assert (broken, postgres.names.count("convert-data"), shop.starts(DB)) == ([True], 1, 2)
+
+
+def test_a_clone_is_up_only_when_its_database_has_recovered(postgres, shop):
+    unchecked = "name: shop\nservices: {db: {image: 'postgres:17', volumes: ['data:/var/lib/postgresql/data']}}\n"
+    postgres.deploy(unchecked + "volumes: {data: }\nx-flotilla: {db: {standby: 1m}}")
+    waits = {(letter, "run-command", False) for letter in "abc"}
+    assert waits.isdisjoint(shop.cluster.tasks)
+    shop.cluster.held.update(waits)
+    with ThreadPoolExecutor() as pool:
+        try:
+            clone = pool.submit(shop.ok, "up", "-p", "look", "--clone", "shop")
+            wait("the question", SECONDS, lambda: clone.done() or waits.intersection(shop.cluster.tasks), pause=0.1)
+            assert not clone.done(), clone.result()
+        finally:
+            shop.cluster.held.clear()
+        clone.result()
+
+
+@pytest.mark.parametrize(("answers", "asked"), [("0", 1), ("2 1 1 0", 4), ("1 " * 150 + "0", 151), ("2 " * 150, 100)])
+def test_the_wait_for_a_recovery_ends_when_the_server_accepts_or_stays_silent(tmp_path, answers, asked):
+    (tmp_path / "PG_VERSION").touch()
+    fakes = f"""answers='{answers} '; sleep() {{ :; }}
+pg_isready() {{ echo asked; next=${{answers%% *}}; answers=${{answers#* }}; return $next; }}
+"""
+    said = subprocess.check_output(["/bin/sh", "-c", fakes + AWAIT_RECOVERY], env={"PGDATA": str(tmp_path)}, text=True)
+    assert said.count("asked") == asked

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import json
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
@@ -16,11 +17,12 @@ from ...messages.machine_calls import ProvideImages
 from ...messages.machine_requests import MachineRequest
 from ...messages.releases import DEPLOYING, Release, ReleaseStatus, ReleaseUnit, ServiceProgress
 from ...messages.service_names import name_replica
+from ...messages.volume_calls import RunCommand
 from ...messages.volumes import Volume, format_aside_label
 from ...store.files import name_secrets_file
 from ...store.model import LAUNCHED, LOADED
 from ..data.migrations import find_settled_release
-from ..data.passwords import set_passwords
+from ..data.passwords import list_servers, set_passwords
 from ..data.users import Users
 from ..data.volume_store import VolumeStore
 from ..data.work import Worker, WorkError
@@ -28,6 +30,14 @@ from ..data.work import Worker, WorkError
 log = logging.getLogger(__name__)
 
 STAYS_UPGRADED = "All is rolled back but the database, which keeps its new version, as clients may have written to it"
+# pg_isready ends with 1 while the server replays its log. One that stays silent for 10 s has its socket elsewhere.
+AWAIT_RECOVERY = """[ -e "${PGDATA:-}/PG_VERSION" ] && command -v pg_isready >/dev/null || exit 0
+silent=0
+until pg_isready --quiet --username="${POSTGRES_USER:-postgres}" --dbname=postgres; do
+    [ $? = 1 ] || [ $((silent += 1)) -lt 100 ] || exit 0
+    sleep 0.1
+done
+"""
 
 
 @dataclass(frozen=True)
@@ -155,9 +165,24 @@ class DatabaseSteps:
         name = name_replica(self.application, upgrade.unit)
         return Failure(f"The database {name} has failed over to its standby copy of version {upgrade.old.number}")
 
+    async def _await_recovery(self, started: Collection[str]) -> None:
+        """Wait until the databases of a new clone take connections. They listen while they still replay their logs."""
+        servers = (
+            one for seeded in self.release.seed.volumes for one in list_servers(self.release, seeded.volume.name)
+        )
+        unchecked = {server.name for server in servers if not server.health}
+        units = {unit.name for unit in self.release.units if unit.service in unchecked}.intersection(started)
+        for machine, unit in sorted(key for key in self.worker.leader.records.assigns if key[1] in units):
+            try:
+                await self.worker.call(machine, RunCommand(unit, json.dumps(AWAIT_RECOVERY)))
+            except WorkError as error:  # an image without a shell, or a very long log, is no reason to remove the clone
+                log.warning("it is not known whether %s has recovered: %s", unit, error)
+
     async def follow(self, step: Collection[Action]) -> Failure | None:
         """Do what is due once the units of a step are up, before any client's turn."""
         started = {action.name for action in step if action.state == LAUNCHED}
+        if self.status.state == DEPLOYING:
+            await self._await_recovery(started)
         upgraded = started.intersection(upgrade.unit for upgrade in self.release.upgrades)
         if upgraded and self.status.state == DEPLOYING and not self.release.seed.volumes:  # a new clone goes whole
             await self.update(upgraded=tuple(sorted(upgraded.union(self.status.upgraded))))
