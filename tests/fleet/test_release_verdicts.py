@@ -180,3 +180,9 @@ def test_a_history_of_protocol_2_has_verdicts() -> None:
     first, second, third = codec.decode(Application, json.loads(stored)).releases
     assert [one.finding for one in (first, second, third)] == ["unknown", "failed", "open"]
     assert (first.needs_attention, second.verdict.evidence, second.verdict.time) == (False, "it crashed", 60)
+
+
+def test_the_evidence_says_that_a_port_was_only_connected_to(shop: Shop) -> None:
+    shop.up(1, web=PORT)
+    evidence = shop.cluster.history().latest.verdict.evidence
+    assert evidence.endswith("addresses reached: 1 of 1 (ports without a route got no request)")

@@ -53,8 +53,10 @@ def judge(evidence: Evidence, now: float) -> Verdict:
         return Verdict(Finding.UNKNOWN, _join(doubts), now)
     text = f"The replicas have stayed up for {evidence.seconds} s" if evidence.seconds else "The replicas have come up"
     if evidence.addresses:
-        answering = sum(bool(one.answers) for one in evidence.addresses)
-        text += f"; addresses that answer: {answering} of {len(evidence.addresses)}"
+        reached = [one.url for one in evidence.addresses if one.answers]
+        text += f"; addresses reached: {len(reached)} of {len(evidence.addresses)}"
+        # nothing tells which protocol a port speaks, and a request in another one could disturb its service
+        text += " (ports without a route got no request)" * any("://" not in url for url in reached)
     return Verdict(Finding.PROVED, text, now)
 
 
