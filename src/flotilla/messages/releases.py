@@ -24,6 +24,7 @@ from ..common.codec import SHARED
 from ..common.lazy_dataclass import dataclass
 from ..common.network import NO_NETWORK, ApplicationNetwork
 from ..common.unit.claim import NO_CLAIMS, Claims
+from ..common.unit.file import runs_once
 from ..common.unit.option import UnitOption
 from ..common.unit.records import BUILT, FAILED_EARLIER
 from .connections import AddressReport
@@ -465,6 +466,11 @@ class StoredUnit:
     replicas: tuple[Replica, ...] = ()
     last_machine: str = ""
     claims: Claims = NO_CLAIMS
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether it is kept from running. A job waits for its timer, and a rollback brings a migration back unrun."""
+        return self.state != "launched" and not runs_once(self.options)
 
     @property
     def has_exited(self) -> bool:

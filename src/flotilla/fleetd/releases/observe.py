@@ -12,7 +12,6 @@ from typing import Any
 from ...common.network import Peer
 from ...common.unit import records as api_records
 from ...common.unit.actions import Action, Failure, Observation, judge
-from ...common.unit.file import runs_once
 from ...common.unit.progress import DONE, ENDED, has_failed
 from ...messages.releases import ClusterMachine, Replica, StoredUnit
 from ...messages.service_names import name_replica
@@ -196,7 +195,7 @@ def list_all_units(records: ClusterRecords, application: str) -> tuple[StoredUni
 def count_units(units: Collection[StoredUnit]) -> tuple[int, int]:
     """Return how many units are up, and of how many. Templates and jobs that wait for a timer do not count."""
     launched = [unit for unit in units if unit.state == LAUNCHED]
-    stopped = [unit for unit in units if unit.state == LOADED and not runs_once(unit.options)]
+    stopped = [unit for unit in units if unit.state == LOADED and unit.is_stopped]
     return sum(unit.up and not unit.has_exited for unit in launched), len(launched) + len(stopped)
 
 

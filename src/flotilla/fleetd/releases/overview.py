@@ -9,7 +9,6 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from ...common.unit.file import runs_once
 from ...common.unit.name import is_template, name_timer
 from ...common.unit.progress import FAILED, LOOPING, REFUSED, STARTING, UP, standing
 from ...messages.overview import AddressView, ApplicationView, MachineView, ReleaseView, ReplicaView
@@ -26,10 +25,9 @@ _STATES = {UP: "running", STARTING: "starting", LOOPING: "restarting", FAILED: "
 
 
 def _judge(records: ClusterRecords, unit: StoredUnit, replica: Replica) -> str:
-    is_due = not unit.up and len(unit.replicas) <= 1  # a global unit is not up while any of its replicas is not
-    ended = "stopped" if unit.state != "launched" else "waiting" if is_due else "completed"
-    if ended == "stopped" and unit.application and unit.claims.container and runs_once(unit.options):
-        ended = "completed"  # a migration that a rollback has brought back; it ran in its own release
+    # a global unit is not up while any of its replicas is not
+    is_due = unit.state == "launched" and not unit.up and len(unit.replicas) <= 1
+    ended = "stopped" if unit.is_stopped else "waiting" if is_due else "completed"
     if not replica.machine:
         return ended
     if replica.active == "deactivating" or replica.sub == "exited":
