@@ -212,7 +212,9 @@ def _own_ports(service: Model, image: Image) -> list[int]:
 def _network_owner(name: str, services: Model) -> str:
     """The service whose network a service's containers are in, which is mostly itself."""
     for _step in services:  # docker compose refuses a cycle of service:NAME, but not one of container:NAME
-        name = container.joined(name, services).get("network", name)
+        if (owner := container.joined(name, services).get("network")) is None:
+            break
+        name = owner
     return name
 
 
@@ -260,8 +262,9 @@ def _connect(
 def _wait_for_guests(services: Model, drafts: Model) -> None:
     """A service's ports may be those of containers in its network, which start after it. Of several, any may listen."""
     running = [name for name in services if not container.outline(drafts[name]).ends]
+    owners = {name: _network_owner(name, services) for name in running}
     for name in running:
-        if guests := [other for other in running if other != name and _network_owner(other, services) == name]:
+        if guests := [other for other, owner in owners.items() if owner == name != other]:
             listened, drafts[name]["wait_for_ports"] = drafts[name]["wait_for_ports"], []
             drafts[guests[0]]["wait_for_ports"] = listened if len(guests) == 1 else []
 
