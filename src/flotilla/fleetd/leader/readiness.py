@@ -21,14 +21,9 @@ def is_up(unit: Unit, state: UnitState | None) -> bool:
 def coming_up(given: SchedulerInput, group: str) -> list[tuple[str, str, UnitState | None]]:
     """Copies of the group that have the wanted content and are not up yet: (unit, machine, state or None)."""
     copies = []
-    for (machine_id, name), old in sorted(given.assigns.items()):
-        unit = given.units.get(name)
-        if (
-            unit is not None
-            and group_of(name) == group
-            and machine_id in given.machines
-            and old.options == unit.options
-        ):
+    for machine_id, name in sorted(key for key in given.assigns if group_of(key[1]) == group):
+        unit, old = given.units.get(name), given.assigns[machine_id, name]
+        if unit is not None and machine_id in given.machines and old.options == unit.options:
             state = given.states.get((machine_id, name))
             if not is_up(unit, state):
                 copies.append((name, machine_id, state))

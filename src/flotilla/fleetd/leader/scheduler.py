@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
+from functools import lru_cache
 
 from ...common.unit.claim import collision
 from ...common.unit.file import Requirements
@@ -24,6 +25,15 @@ from .placement import Placement
 from .readiness import coming_up, find_awaited_service, is_up
 from .scheduler_input import Change, SchedulerInput
 from .volumes import record_changes
+
+
+@lru_cache(4096)
+def _plain_target(machine_id: str, has_data: bool) -> Target:
+    return Target(machine_id, data=machine_id if has_data else "")
+
+
+def _has_data(unit: Unit) -> bool:
+    return bool(unit.needs.sticky or unit.needs.returns or unit.needs.data)
 
 
 class Planner(Placement):
@@ -46,7 +56,32 @@ class Planner(Placement):
         placed = {name: one for name, one in machines.items() if one in self.hosts and name not in self.incomplete}
         if records := record_changes(self.given, self.data, placed):
             return records
-        return tuple(change for change in map(self._change, names) if change is not None)
+        special = {*self.given.moves, *self.reasons, *self.done, *self.leaving, *self.incomplete}
+        changes = (self._change(name) for name in names if name in special or not self._is_at_rest(name))
+        return tuple(change for change in changes if change is not None)
+
+    def _is_at_rest(self, name: str) -> bool:
+        """Whether a unit of which the placement has nothing special to say plainly has all its records as they must be.
+
+        That holds for most, and spares the work of :meth:`_change`, which would return None. False decides nothing.
+        """
+        given = self.given
+        if (unit := given.units.get(name)) is None:
+            return False
+        if unit.desired == INACTIVE:
+            return name not in given.targets and name not in self.held
+        machine_id = self.fixed.get(name) or self.placed.get(name, "")
+        host, copy = self.hosts.get(machine_id), given.assigns.get((machine_id, name))
+        if host is None or copy is None or host.machine.draining or unit.is_global or len(self.held[name]) > 1:
+            return False
+        state = given.states.get((machine_id, name))
+        runs_only_there = state is not None and state.sub == "running" and len(self.running[name]) == 1
+        return (
+            (runs_only_there or not is_replica(unit))  # else it may have ended
+            and not (copy.done or copy.failed)
+            and (copy.revision, copy.desired, copy.options) == (unit.revision, unit.desired, unit.options)
+            and given.targets.get(name) == _plain_target(machine_id, _has_data(unit))
+        )
 
     def _names(self) -> list[str]:
         names = set(self.given.units) | set(self.given.targets) | set(self.held) | set(self.given.moves)
@@ -253,7 +288,7 @@ class Planner(Placement):
         new = record_end(new, unit, end) if (end := self._find_end(unit)) else new
         if name in self.incomplete:  # its machine keeps the content that it has
             new = replace(new, data=data)
-        elif unit.needs.sticky or unit.needs.returns or unit.needs.data:
+        elif _has_data(unit):
             new = replace(new, data=new.machine or data)
         return (None if known == new else replace(new, moved=self._moved(name, known or Target()))), False
 

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from ...messages.volumes import Home, Volume, VolumeIndex, covers, overlaps
-from ...store.model import INACTIVE, Target, Unit
+from ...store.model import INACTIVE, Unit
 from .host import Host, group_of
 from .scheduler_input import Change, SchedulerInput
 
@@ -26,7 +26,7 @@ class Homes:
         self.index = VolumeIndex(given.volumes.values())
 
     def _last_machine(self, name: str) -> str:
-        return self._snap.targets.get(name, Target()).last_machine
+        return target.last_machine if (target := self._snap.targets.get(name)) else ""
 
     def recorded(self, unit: Unit, own: str = "") -> Home:
         """Return what the records say of a unit, as if it had run on ``own`` if that is given."""
