@@ -19,7 +19,7 @@ def _list_migrations(records: ClusterRecords, *applications: str) -> Iterator[Un
 
 def list_pending(records: ClusterRecords, *applications: str) -> set[str]:
     """Return the units that have to run again. Each new run has another revision, which ends that."""
-    undone = {pair for volume in records.volumes.values() for pair in volume.undone.items()}
+    undone = {pair for volume in records.volumes.values() if volume.undone for pair in volume.undone.items()}
     return (
         {one.name for one in _list_migrations(records, *applications) if (one.name, one.revision) in undone}
         if undone

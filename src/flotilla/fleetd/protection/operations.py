@@ -320,6 +320,8 @@ class Operations:
 
     async def _begin_due(self, name: str, schedule: Schedule) -> float:
         records, now = self._leader.records, time.time()
+        if not (schedule.events or name in records.protections or list_pending(records, name)):
+            return math.inf
         stored = records.get_protection(name)
         # a repetition that the loss of a machine has ended begins again as soon as the data are back
         is_cut = stored.get_error(MIGRATE) and list_pending(records, name) and awaits_data(records, name)
