@@ -4,11 +4,12 @@
 """What a deployment and each command cost in a cluster with many applications, beside the same with few.
 
 etcd, the API, the leader, three agents and the client are real; systemd and docker are played. Each application has
-three services, four replicas, a route and a volume. Figures are the least of some runs, in milliseconds of processor
-time, which other load hardly changes; "read" and "written" count etcd's records, those of watches too.
+three services, four replicas, a route and a volume. Figures are the least of some runs, in milliseconds, without the
+start of Python. "client", "fleetd" and "etcd" are processor time, which other load changes little; "wall" needs a quiet
+machine. "read" and "written" count etcd's records, those of watches too.
 "supervisor" is what one machine computes for its rules and its proxy after one change of a replica.
 
-Each deployment costs more with those before it. All take minutes of one core, and many times that on a busy machine.
+The other applications are copies of the first one's records, which the scheduler assigns and the agents start.
 
     make bench-applications
 """
@@ -16,14 +17,15 @@ Each deployment costs more with those before it. All take minutes of one core, a
 import argparse
 import contextlib
 import io
+import itertools
 import json
 import os
+import re
 import sys
 import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
@@ -40,9 +42,9 @@ from support.etcd import EtcdProcess  # noqa: E402
 from support.wait import wait  # noqa: E402
 
 from flotilla.cli.flotilla.main import main as flotilla  # noqa: E402
-from flotilla.client.applications import Cluster  # noqa: E402
 from flotilla.common import protocol  # noqa: E402
-from flotilla.etcd import Etcd, messages  # noqa: E402
+from flotilla.etcd import Etcd, messages, op_put, write  # noqa: E402
+from flotilla.messages.releases import KEPT  # noqa: E402
 from flotilla.supervisor.network import checks, haproxy, rules  # noqa: E402
 
 COMPOSE = """
@@ -56,11 +58,13 @@ volumes: {data: }
 x-flotilla:
   web: {listen: [{host: NAME.example}]}
 """
-COMMANDS = ("status", "ps", "ls", "history", "volume ls", "network", "secret ls")
+COMMANDS = ("status", "ps", "ls", "logs", "history", "volume ls", "network", "secret ls")
 #: What the page and fleetctl ask for.
 PATHS = ("/overview?addresses=1", "/overview?what_if=1", "/notices", "/units", "/state", "/images", "/rebalance")
-COLUMNS = ("client", "fleetd", "etcd", "read", "written")
-AT_ONCE = 25
+COLUMNS = ("wall", "client", "fleetd", "etcd", "read", "written")
+#: The kinds of an application's records that no machine and no scheduler would write again.
+COPIED = ("application", "release", "network", "volume", "target", "unit")
+REPLICAS = 4
 RUNS = 3
 
 
@@ -71,8 +75,9 @@ class Bench:
         self.cluster, self.etcd_pid = cluster, etcd_pid
         self.counts, self.version, self.others = Counter[str](), 0, 0
         self.results: dict[str, dict[str, dict[str, float]]] = {}
-        self.request = ""
-        decode, txn, submit = messages.kv_of, Etcd.txn, Cluster.submit
+        self.originals: list[messages.KV] = []
+        self.service_numbers = itertools.count(1000)
+        decode, txn = messages.kv_of, Etcd.txn
 
         def count_read(raw):
             self.counts["read"] += 1
@@ -82,13 +87,8 @@ class Bench:
             self.counts["written"] += sum("requestRange" not in one for one in success)
             return txn(client, compares, success)
 
-        def note_request(client, name, request):
-            self.request = self.request or json.dumps(request)
-            return submit(client, name, request)
-
         patch.setattr(messages, "kv_of", count_read)
         patch.setattr(Etcd, "txn", count_written)
-        patch.setattr(Cluster, "submit", note_request)
 
     def read_meters(self) -> dict[str, float]:
         threads = Path(f"/proc/{self.etcd_pid}/task").glob("*/schedstat")
@@ -100,10 +100,12 @@ class Bench:
         """Keep the least of each figure. ``settle`` is the seconds in which the leader finishes what follows."""
         runs = []
         for _run in range(RUNS):
-            before = self.read_meters()
+            before, begun = self.read_meters(), time.monotonic()
             work()
+            wall = 1000 * (time.monotonic() - begun)
             time.sleep(settle)
-            runs.append({name: value - before.get(name, 0) for name, value in self.read_meters().items()})
+            spent = {name: value - before.get(name, 0) for name, value in self.read_meters().items()}
+            runs.append({"wall": wall, **spent})
         least = {name: min(run.get(name, 0) for run in runs) for name in COLUMNS}
         self.results.setdefault(title, {})[size] = least
         print(title, size, *(f"{value:.0f}" for value in least.values()), sep="\t", file=sys.stderr, flush=True)
@@ -132,32 +134,45 @@ class Bench:
         Path("compose.yaml").write_text(text.replace("REPLICAS", str(2 * times)))
         self.command("up -d --monitor=0")
 
+    def deploy_first(self) -> None:
+        """Deploy the application and keep its records; then fill its history, as that makes each release dearer."""
+        self.up()
+        store = self.cluster.store
+        self.originals = [*self.cluster.run(store.etcd.prefix(store.keys.prefix)).kvs]
+        for _release in range(KEPT):
+            self.up()
+
+    def copy_records(self, number: int) -> Iterator[messages.Json]:
+        """Yield the writes of another application. Those of each next one are one machine further."""
+        name, store = f"other{number}", self.cluster.store
+        machines = [one.id for one in self.cluster.machines]
+        moved = {one: machines[(index + number) % len(machines)] for index, one in enumerate(machines)}
+
+        def rename(text: str) -> str:
+            return re.sub("|".join(machines), lambda found: moved[found[0]], text.replace("shop", name))
+
+        for kv in (kv for kv in self.originals if kv.key.startswith(store.keys.file())):
+            file = store.files.cipher.open(kv.key.removeprefix(store.keys.file()), kv.value)
+            yield op_put(rename(kv.key), store.files.cipher.seal(replace(file, name=rename(file.name))))
+        for kind, kv in itertools.product(COPIED, self.originals):
+            if kv.key.startswith(store.keys.all(kind)):
+                text = rename(kv.value.decode())
+                if kind == "network":
+                    text = re.sub(r'(?<="number":)\d+', lambda _found: str(next(self.service_numbers)), text)
+                if kind == "volume":
+                    self.cluster.volumes[store.keys.split(rename(kv.key))[1][0]].add(f"{name}_data")
+                yield op_put(rename(kv.key), text)
+
     def add_others(self, total: int) -> None:
-        """Deploy copies of the first application, many at the same time."""
+        """Store copies of the first application, and return when all their replicas run."""
+        cluster, machines = self.cluster, self.cluster.machines
+        writes = [one for number in range(self.others, total) for one in self.copy_records(number)]
+        cluster.run(write(cluster.store.etcd, writes))
 
-        def submit(number: int) -> int:
-            name = f"other{number}"
-            body = json.loads(self.request.replace("shop", name))
-            status = self.send("POST", f"/applications/{name}/releases", body)[0]
-            if (number + 1) % AT_ONCE == 0:
-                print(f"{number + 1} of {total} submitted", file=sys.stderr, flush=True)
-            return status
+        def count_running() -> int:
+            return sum(name.startswith("other") for one in machines for name in one.systemd.active)
 
-        def has_ended() -> bool:
-            (leader,) = (one.leader for one in self.cluster.machines if one.leader.leading)
-            return self.cluster.call(lambda: not any(one.active for one in leader.records.applications.values()))
-
-        before, waiting, refused = self.read_meters(), [*range(self.others, total)], 0
-        while waiting:
-            with ThreadPoolExecutor(AT_ONCE) as pool:
-                statuses = list(pool.map(submit, waiting))
-            assert 200 in statuses, statuses
-            waiting = [number for number, status in zip(waiting, statuses, strict=True) if status != 200]
-            refused += len(waiting)
-        wait("the end of their releases", 600, has_ended, pause=0.5)
-        spent = (self.read_meters()["fleetd"] - before["fleetd"]) / (total - self.others)
-        said = f"up to {total} applications, {AT_ONCE} at once: {refused} refused, {spent:.0f} ms of fleetd for each"
-        print(said, flush=True)
+        wait("their replicas", 600, lambda: cluster.call(count_running) == REPLICAS * total, pause=0.5)
         self.others = total
         time.sleep(12)  # the inventory of their volumes
 
@@ -187,12 +202,13 @@ class Bench:
         self.measure_supervisor(size)
 
     def list_rows(self) -> Iterator[list[str]]:
-        yield ["", "size", *COLUMNS, "ratio"]
+        yield ["", "size", *COLUMNS, "ratio: wall", "processor"]
         for title, sizes in self.results.items():
             totals = {size: one["client"] + one["fleetd"] + one["etcd"] for size, one in sizes.items()}
+            first = next(iter(sizes))
             for number, (size, one) in enumerate(sizes.items()):
-                ratio = totals[size] / next(iter(totals.values()))
-                yield ["" if number else title, size, *(f"{one[name]:.0f}" for name in COLUMNS), f"{ratio:.1f}"]
+                ratios = f"{one['wall'] / sizes[first]['wall']:.2f}", f"{totals[size] / totals[first]:.2f}"
+                yield ["" if number else title, size, *(f"{one[name]:.0f}" for name in COLUMNS), *ratios]
 
 
 @contextlib.contextmanager
@@ -215,6 +231,7 @@ def main() -> None:
     parser.add_argument("--others", type=int, nargs="+", default=[20, 200], help="numbers of other applications")
     options = parser.parse_args()
     with start() as bench:
+        bench.deploy_first()
         bench.measure_all("alone")
         bench.measure_all("10 times as large", times=10)
         bench.command("down -v --yes")
