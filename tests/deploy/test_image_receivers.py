@@ -34,3 +34,10 @@ def test_only_machines_with_replicas_and_a_spare_one(keys: dict[str, Any], runni
     state = ClusterState(Application("shop"), units=units, machines=machines)
     deployment = Deployment("shop", [Service(name="web", image="web", **keys)])
     assert choose_receivers(ImagePin("web", built_from="x"), deployment, state, ["a"]) == [*receivers]
+
+
+def test_the_spare_machine_is_the_one_with_fewest_units_of_any_application() -> None:
+    machines = tuple(ClusterMachine(one, omitted_units=count) for one, count in {"a": 0, "b": 2, "c": 1}.items())
+    state = ClusterState(Application("shop"), machines=machines)
+    deployment = Deployment("shop", [Service(name="web", image="web")])
+    assert choose_receivers(ImagePin("web", built_from="x"), deployment, state, ["a"]) == ["c"]

@@ -165,8 +165,11 @@ class InstantCluster(Cluster):
     def state(self, application):
         return self._runner.run(self.store.state(application))
 
+    def list_other_units(self, application):
+        return self.state(application).other_units
+
     def read(self, application, request):
-        return self.state(application), self.ask(request)
+        return self._runner.run(self.store.read_own_state(application)), self.ask(request)
 
     def ask(self, *requests):
         return [self._answer(machine, request) for request in requests for machine in request.machines or MACHINES]

@@ -10,7 +10,17 @@ from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
 
+from flotilla.client import applications
+from flotilla.common.unit import file
 from flotilla.fleetd.protection.operations import Operations
+from flotilla.messages.releases import ClusterState
+
+BLOG = "services: {web: {image: 'web:1', volumes: ['data:/d']}}\nvolumes: {data: DATA}"
+
+
+def deploy_blog(shop: Shop, volume: str = "") -> None:
+    (shop.folder / "compose.yaml").write_text(f"name: blog\n{BLOG.replace('DATA', volume)}")
+    shop.ok("up")
 
 
 def spy(monkeypatch: pytest.MonkeyPatch, owner: object, name: str) -> list[tuple]:
@@ -26,3 +36,30 @@ def test_no_times_are_worked_out_for_an_application_without_copies(shop: Shop, m
     shop.up(1)
     wait("the leader's look", SECONDS, lambda: looks, pause=0.05)
     assert shop.cluster.call(lambda: len(due)) == 0
+
+
+def test_commands_get_only_the_number_of_other_units(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    deploy_blog(shop)
+    answers = spy(monkeypatch, applications, "_decoded")
+    shop.up(1)
+    shop.ok("history")
+    states = [answer for kind, answer in answers if kind is ClusterState]
+    assert {unit["application"] for state in states for unit in state.get("units", ())} == {"shop"}
+    assert {sum(one.get("omitted_units", 0) for one in state["machines"]) for state in states} == {1}
+
+
+def test_down_still_learns_of_a_volume_that_another_application_uses(shop: Shop) -> None:
+    shop.up(1, "db: {image: 'db:1', volumes: ['data:/d']}")
+    wait("its use", SECONDS, lambda: shop.cluster.run(shop.cluster.store.state("shop")).volumes[0].used)
+    deploy_blog(shop, "{external: true, name: shop_data}")
+    shop.ok("-p", "shop", "down", "-v", "--yes")
+    assert any("shop_data" in names for names in shop.cluster.volumes.values())
+
+
+def test_lists_do_not_read_the_options_of_units_again(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    shop.up(1)
+    shop.ok("ls")
+    hashes, needs = spy(monkeypatch, file, "unit_hash"), spy(monkeypatch, file, "requirements")
+    assert "2/2" in shop.ok("ls")
+    assert "running" in shop.ok("ps")
+    assert hashes == needs == []

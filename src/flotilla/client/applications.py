@@ -20,7 +20,14 @@ from ..messages.machine_calls import ReportNetwork, decode_reports, encode_reque
 from ..messages.machine_requests import SLOW_SECONDS, MachineReport, MachineRequest
 from ..messages.overview import Overview
 from ..messages.protection import IS_PAUSED, BackupList, Operation, OperationRequest, Protection
-from ..messages.releases import Application, ApplicationList, ApplicationSummary, ClusterState, ReleaseStatus
+from ..messages.releases import (
+    Application,
+    ApplicationList,
+    ApplicationSummary,
+    ClusterState,
+    ReleaseStatus,
+    StoredUnit,
+)
 from ..messages.secrets import SecretChange, SecretExport, SecretInfo, SecretList
 from ..messages.volumes import MovePlan, MoveRequest, Volume, VolumeList, VolumeStatus
 
@@ -94,6 +101,10 @@ def _file_requests(application: str, files: Sequence[FileContent]) -> Iterator[R
             room = _FILES_BYTES - len(content)
         batches[-1].append({"name": file.name, "content": content, "mode": file.mode, "versioned": file.versioned})
     return (Request("PUT", f"/applications/{application}/files", {"files": one}) for one in batches)
+
+
+def _state_request(application: str) -> Request:
+    return Request("GET", f"/applications/{application}?units=own")
 
 
 def _machine_request(request: MachineRequest) -> Request:
@@ -176,11 +187,16 @@ class Cluster:
         return _decoded(Overview, answer)
 
     def state(self, application: str) -> ClusterState:
-        return _decoded(ClusterState, self._send(Request("GET", f"/applications/{application}"))[0])
+        """Return an application and the cluster around it. Of the units, only an older fleetd sends those of others."""
+        return _decoded(ClusterState, self._send(_state_request(application))[0])
+
+    def list_other_units(self, application: str) -> Sequence[StoredUnit]:
+        """Return the units that are not an application's, without their options."""
+        return _decoded(ClusterState, self._send(Request("GET", f"/applications/{application}"))[0]).other_units
 
     def read(self, application: str, request: MachineRequest) -> tuple[ClusterState, Sequence[MachineReport]]:
         """Return the state, and the machines' reports."""
-        state, reports = self._send(Request("GET", f"/applications/{application}"), _machine_request(request))
+        state, reports = self._send(_state_request(application), _machine_request(request))
         return _decoded(ClusterState, state), _read_reports(reports)
 
     def network(self, application: str) -> tuple[ClusterState, Sequence[MachineReport]]:

@@ -163,6 +163,7 @@ def choose_receivers(pin: ImagePin, deployment: Deployment, state: ClusterState,
     :param state: with only the machines that answer
     """
     load = Counter(machine for unit in state.units for machine in _find_machines(unit))
+    load.update({one.id: one.omitted_units for one in state.machines})
     in_use = {machine for unit in state.own_units for machine in _find_machines(unit)}
     machines = sorted(state.machines, key=lambda one: (one.draining, one.id not in in_use, load[one.id], one.id))
     has_standby, chosen = any(one.standby for one in deployment.services), {*having}

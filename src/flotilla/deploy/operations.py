@@ -172,7 +172,8 @@ def volumes_of(cluster: Cluster, state: ClusterState) -> dict[str, list[str]]:
 
     Raises RefusedError if a machine cannot tell: its data would stay, and come back with a later deployment.
     """
-    shared = {name for unit in state.other_units for name in (*unit.claims.volumes, *unit.claims.read_volumes)}
+    others = cluster.list_other_units(state.application.name)
+    shared = {name for unit in others for name in (*unit.claims.volumes, *unit.claims.read_volumes)}
     # also those of earlier releases, and records whose volume is gone
     own = [one.volume for one in cluster.volume_statuses() if one.volume.application == state.application.name]
     keys = {one.key for one in own if "/" not in one.name}

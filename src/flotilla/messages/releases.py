@@ -492,6 +492,8 @@ class ClusterMachine:
     faults: tuple[str, ...] = ()
     """The kinds of those that it has."""
     time_zone: str = ""
+    omitted_units: int = 0
+    """How many units it has beside those that the state lists."""
 
 
 @dataclass(frozen=True)
@@ -499,6 +501,7 @@ class ClusterState:
     """What is needed to plan or show one application, read at one revision of etcd.
 
     :ivar release: the content of the application's current release
+    :ivar units: all in fleetd's plans; a client can count only on the application's own
     :ivar missing: names of machines that are away and expected back
     :ivar announced: names of the services that are announced now
     :ivar networks: the names and routes of all applications, by application

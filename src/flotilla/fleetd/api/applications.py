@@ -185,8 +185,12 @@ class Applications:
         return list_held(state, access)
 
     async def get_state(self, request: web.Request) -> web.Response:
-        """Answer with an application and the cluster around it, without the options of other applications' units."""
-        state = await self.store.state(read_name(request))
+        """Answer with an application and the cluster around it, without the options of other applications' units.
+
+        With ``units=own`` those units are left out, and only counted.
+        """
+        read = self.store.read_own_state if request.query.get("units") == "own" else self.store.state
+        state = await read(read_name(request))
         if not (client := get_client()).sees_all:
             state = confine_state(state, client, (await self.guard.access.read()).list_grants(state.application.name))
         units = (one if one.application == state.application.name else replace(one, options=()) for one in state.units)

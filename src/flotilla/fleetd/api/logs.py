@@ -128,7 +128,7 @@ class Logs:
         self._registry, self._applications, self._hub = registry, applications, hub
 
     async def get(self, request: web.Request) -> web.StreamResponse:
-        query, state = read_query(request), await self._applications.store.state(read_name(request))
+        query, state = read_query(request), await self._applications.store.read_own_state(read_name(request))
         try:
             sources, everywhere = list_sources(state, query.services)
         except CtlError as error:

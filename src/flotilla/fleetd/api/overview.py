@@ -124,7 +124,7 @@ class Overviews:
 
     async def get_figures(self, request: web.Request) -> web.Response:
         """Answer with the figures of each service that has containers; with ``day`` also with those of the last day."""
-        state = await self._applications.store.state(name := read_name(request))
+        state = await self._applications.store.read_own_state(name := read_name(request))
         try:
             chosen = choose_services(require_application(state), request.query.getall("service", ()))
         except CtlError as error:

@@ -62,7 +62,9 @@ def confine_state(state: ClusterState, client: Client, grants: Collection[str]) 
     return replace(
         state,
         units=state.own_units,
-        machines=tuple(replace(one, metadata=confine_metadata(one.metadata, client)) for one in state.machines),
+        machines=tuple(
+            replace(one, metadata=confine_metadata(one.metadata, client), omitted_units=0) for one in state.machines
+        ),
         announced=tuple(one for one in state.announced if one in services),
         networks=networks,
         volumes=tuple(one for one in state.volumes if one.application == state.application.name),

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Any
@@ -12,6 +13,7 @@ from typing import Any
 from ...common.network import Peer
 from ...common.unit import records as api_records
 from ...common.unit.actions import Action, Failure, Observation, judge
+from ...common.unit.file import Requirements
 from ...common.unit.progress import DONE, ENDED, has_failed
 from ...messages.releases import ClusterMachine, Replica, StoredUnit
 from ...messages.service_names import name_replica
@@ -21,13 +23,27 @@ from ..leader.exits import has_exited
 from ..leader.records import ClusterRecords
 
 
+class _Record(api_records.Unit):
+    """A unit as the API shows it. The ``stored`` one has worked out its hash and its needs once for all readers."""
+
+    stored: Unit
+
+    @property
+    def hash(self) -> str:
+        return self.stored.hash
+
+    @property
+    def needs(self) -> Requirements:
+        return self.stored.needs
+
+
 def _record(records: ClusterRecords, unit: Unit) -> api_records.Unit:
-    target = records.targets.get(unit.name, Target())
+    target = records.targets.get(unit.name) or Target()
     state = records.states.get((target.machine, unit.name))
     reason = target.reason_for(unit)
-    return api_records.Unit(
-        unit.name, unit.options, unit.desired, state.job if state else INACTIVE, target.machine, reason
-    )
+    record = _Record(unit.name, unit.options, unit.desired, state.job if state else INACTIVE, target.machine, reason)
+    record.stored = unit
+    return record
 
 
 def _pick_error(state: UnitState, unit: Unit | None) -> str:
@@ -190,6 +206,13 @@ def list_all_units(records: ClusterRecords, application: str) -> tuple[StoredUni
         target = records.targets.get(name)
         units[name] = _describe(records, records.units[name], places.get(target.machine, ()) if target else ())
     return tuple(units[name] for name in sorted(units))
+
+
+def count_other_units(records: ClusterRecords, application: str) -> Counter[str]:
+    """Return by machine how many units that are not an application's are there, or have their data there."""
+    units = records.units
+    others = (one for name, one in records.targets.items() if name in units and units[name].application != application)
+    return Counter(machine for one in others for machine in {one.machine, one.last_machine})
 
 
 def count_units(units: Collection[StoredUnit]) -> tuple[int, int]:

@@ -104,8 +104,20 @@ class ReleaseStore:
         """Return an application and the cluster around it."""
         return (await self.read_snapshot(name)).state
 
+    async def read_own_state(self, name: str) -> ClusterState:
+        """Return the same with only the application's own units. No plan and no check of rights can be made on that."""
+        view = await self._read_view(name, (), lambda records: observe.stored_units(records, {name}))
+        counts = observe.count_other_units(view.records, name)
+        machines = (replace(one, omitted_units=counts[one.id]) for one in view.state.machines)
+        return replace(view.state, machines=tuple(machines))
+
     async def read_snapshot(self, name: str, *more: str) -> ClusterView:
         """Return what a release of an application is planned on, with the records of more kinds."""
+        return await self._read_view(name, more, lambda records: observe.list_all_units(records, name))
+
+    async def _read_view(
+        self, name: str, more: Sequence[str], list_units: Callable[[ClusterRecords], tuple[StoredUnit, ...]]
+    ) -> ClusterView:
         kinds = (*_KINDS, "announce", "peer", "network", "volume", "snapshot", "protection", *more)
         entries, revision = await read_entries(self.etcd, self.keys, kinds)
         records = ClusterRecords.of(self.keys, entries)
@@ -114,7 +126,7 @@ class ReleaseStore:
         expected = missed(records.places.get("", {}), records)
         state = ClusterState(
             *await self.read_current(records, name),
-            units=observe.list_all_units(records, name),
+            units=list_units(records),
             machines=observe.cluster_machines(records, peers),
             missing=tuple(sorted(place.partition("/")[0] for key, place in expected.items() if records.is_gone(key))),
             announced=tuple(sorted({one.kv.key.split("/")[-2] for one in entries if one.kind == "announce"})),
