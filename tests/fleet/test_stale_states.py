@@ -32,14 +32,33 @@ def deploy_job(shop: Shop, version: int, *options: str) -> None:
     shop.ok("up", *options)
 
 
-def test_a_release_mends_a_job_on_a_busy_machine(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+def fail_to_start_job(shop: Shop) -> None:
     cluster = shop.cluster
-    deploy_job(shop, 1)
     (systemd,) = (one.systemd for one in cluster.machines if JOB in one.agent.local)
     systemd.failed.add(JOB)
     systemd.reasons[JOB] = "ecko: not found"
     cluster.call(lambda: systemd.on_state(JOB, ActiveState("", "failed", "failed")))
-    wait("the error", SECONDS, lambda: cluster.run(cluster.api.states(unit=JOB))[0].error)
+    wait("the reason", SECONDS, lambda: "ecko: not found" in shop("ps")[1], pause=0.3)
+
+
+def test_a_job_that_could_not_start_fails_no_release_of_another_service(shop: Shop) -> None:
+    def write(version: int) -> None:
+        services = f"{{job: {{image: job}}, web: {{image: 'web:{version}'}}}}"
+        text = f"name: shop\nservices: {services}\nx-flotilla: {{job: {{schedule: daily}}}}"
+        (shop.folder / "compose.yaml").write_text(text)
+
+    write(1)
+    shop.ok("up")
+    fail_to_start_job(shop)
+    write(2)
+    shop.ok("up")
+    assert "ecko: not found" in shop("ps")[1]
+
+
+def test_a_release_mends_a_job_on_a_busy_machine(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = shop.cluster
+    deploy_job(shop, 1)
+    fail_to_start_job(shop)
     monkeypatch.setattr(FakeSystemd, "stop", lambda *_given: asyncio.sleep(GRACE[REFUSED] + 1))
     deploy_job(shop, 2)
     (state,) = cluster.run(cluster.api.states(unit=JOB))

@@ -277,7 +277,7 @@ class UnitState:
     was_stable: bool = False
     """Before those it had run well on this machine for a long time."""
     last_error: str = ""
-    """Why its last start has failed, while systemd tries again; unlike ``error`` it ends nobody's wait."""
+    """Why its last start has failed, if systemd or a timer tries again; unlike ``error`` it ends nobody's wait."""
     crashes: int = 0
     """How often this content of a replica has ended and been started again by systemd, since fleetd has watched it."""
     error_revision: int = 0

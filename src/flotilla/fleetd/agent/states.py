@@ -16,7 +16,7 @@ from ...common.unit.progress import has_failed
 from ...common.unit.records import FAILED_EARLIER
 from ...runtime.rate_limit import RateLimit
 from ...runtime.tasks import wait_at_most
-from ...store.model import Assignment, UnitState, encode_state
+from ...store.model import LOADED, Assignment, UnitState, encode_state
 from ...store.presence import Lease
 from ..host.systemd import ActiveState, Systemd, SystemdError
 from .assignments import Assignments
@@ -81,6 +81,9 @@ class UnitStates(dict[str, ActiveState]):
     def describe(self, name: str, machine: str, want: Assignment | None) -> UnitState:
         """Return the state of a unit that is installed here. Its error is of that content, whatever is wanted now."""
         local, seen, error = self._local[name], self.get(name, AT_REST), self.reasons.get(name, "")
+        last_error = self.last_reasons.get(name, "") if seen.active == "activating" and not error else ""
+        if local.is_job and local.job == LOADED:  # it is as it shall be, whatever has become of one run
+            error, last_error = "", error or last_error
         if seen.load in UNUSABLE and self.is_at_rest(name):
             error = f"systemd cannot use its file ({seen.load})"
         # a migration that was taken for cut may have finished on a machine that has come back
@@ -96,7 +99,7 @@ class UnitStates(dict[str, ActiveState]):
             error_revision=revision if error else failed_run,
             digest=local.digest if local.services else "",
             given_up=local.given_up is not None,
-            last_error=self.last_reasons.get(name, "") if seen.active == "activating" and not error else "",
+            last_error=last_error,
         )
 
     def forget(self, name: str) -> None:

@@ -35,8 +35,8 @@ def _judge(records: ClusterRecords, unit: StoredUnit, replica: Replica) -> str:
     if replica.outdated and replica.active in ("active", "reloading"):
         return "outdated"  # it does not run the image beside which it is listed
     # a back-off is part of the next start
-    has_crashed = replica.active == "activating" and records.states[replica.machine, unit.name].crashes
-    if replica.last_error or (has_crashed and not replica.error):
+    is_starting = replica.active == "activating" and not replica.error
+    if is_starting and (replica.last_error or records.states[replica.machine, unit.name].crashes):
         return _STATES[LOOPING]
     return _STATES.get(standing(replica.active, replica.sub, replica.error), ended)
 
