@@ -181,6 +181,15 @@ async def test_a_reboot_waits_for_one_run_of_each_job(rig: RebootRig) -> None:
     assert await rig.steps("a", 3) == ["lock", "drain", "reboot"]
 
 
+async def test_a_reboot_that_has_lost_its_turn_waits_for_the_next_run_too(rig: RebootRig) -> None:
+    runs = {"report.service": "1"}
+    rig.machines["a"].list_runs = lambda: runs
+    assert (await rig.steps("a"), await rig.steps("b"), await rig.steps("a")) == (["wait"], ["lock"], ["wait"])
+    rig.server.txn([], [op_delete(LOCK)], [])
+    runs["report.service"] = "2"
+    assert await rig.machines["a"].go_on() == ("wait", "the job report.service is running")
+
+
 async def test_the_warning_of_a_reboot_that_waits_outlasts_a_restart(
     rig: RebootRig, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -209,6 +209,7 @@ class Rebooter:
         if seen.is_holder and seen.is_due and drain is not None:
             seen = replace(seen, moving=await self._list_moving())
         step, reason = next_step(seen)
+        first_runs, self._first_runs = self._first_runs, {}  # after a wait for anything else, runs count anew
         # what costs more is asked only when it matters
         if step == "release":
             unwell = missing | sick
@@ -219,10 +220,8 @@ class Rebooter:
             # a reboot may mend this machine's own fault
             others = [*missing.values(), *(text for name, text in sick.items() if name != own)]
             problems = unfinished or others or await self.members.problems()
-            problems = problems or (self._list_awaited_runs() if step == "lock" else [])
+            problems = problems or (self._list_awaited_runs(first_runs) if step == "lock" else [])
             step, reason = next_step(replace(seen, problems=tuple(problems)))
-        if step != "wait":
-            self._first_runs.clear()
         if self.updates:
             self.updates.refusal = reason or "reboot_window is closed, or this machine has been booted in it"
             if step == "rest" and (seen.requested or self.updates.has_failed):
@@ -230,10 +229,10 @@ class Rebooter:
         await self._take(step, lock if seen.is_holder else None, drain if seen.drained_by_reboot else None)
         return step, reason
 
-    def _list_awaited_runs(self) -> list[str]:
+    def _list_awaited_runs(self, first_runs: Mapping[str, str]) -> list[str]:
         """Return a sentence for each run that the drain would cut. Only one of each job counts, as some never pause."""
         runs = self.list_runs()
-        self._first_runs = {**runs, **self._first_runs}
+        self._first_runs = {**runs, **first_runs}
         return [f"the job {name} is running" for name, run in runs.items() if self._first_runs[name] == run]
 
     def _choose_window(self) -> Window | None:
