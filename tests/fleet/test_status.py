@@ -12,6 +12,7 @@ from release_cluster import SECONDS
 from shop import WEB, Shop
 from support.wait import wait
 
+from flotilla.cli.flotilla.context import _find_host
 from flotilla.common import codec
 from flotilla.common.unit.option import UnitOption
 from flotilla.etcd import op_put
@@ -209,3 +210,21 @@ def test_the_names_of_the_folders_inventory_work_in_commands(shop: Shop) -> None
     assert "There is no machine node-3" in shop.refused("drain", "node-3")
     (shop.folder / "inventory.yml").write_text("all: [")
     assert "There is no machine node-1" in shop.refused("drain", "node-1")
+
+
+@pytest.mark.parametrize(
+    ("hosts", "tunnel", "found"),
+    [
+        ("node-1: {ansible_host: a.test}, node-2: {ansible_host: b.test}", "b.test,c.test", "a.test"),
+        ("node-1: {ansible_host: a.test, ansible_password: !vault '$ANSIBLE_VAULT;1.1;AES256 61'}", "", "a.test"),
+        ("node-1: {ansible_host: !vault '$ANSIBLE_VAULT;1.1;AES256 61'}", "", ""),
+        ("node-1: {ansible_host: a.staging.test}", "a.production.test", ""),
+        ("node-1: {ansible_host: a.test, ansible_port: 2222}, node-2: {ansible_host: a.test}", "", ""),
+    ],
+)
+def test_an_inventory_names_no_machine_that_it_may_not_mean(tmp_path, monkeypatch, hosts, tunnel, found) -> None:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "inventory.yml").write_text(f"all: {{hosts: {{{hosts}}}}}")
+    assert _find_host(tunnel, "node-1") == found
+    (tmp_path / "inventory.yml").write_text("$ANSIBLE_VAULT;1.1;AES256\n6162\n6364\n")
+    assert _find_host(tunnel, "node-1") == ""

@@ -47,7 +47,7 @@ def _is_harmless(name: str, value: str) -> bool:
     return name in _VARIABLES and bool(re.fullmatch(_VARIABLES[name], value, re.ASCII))
 
 
-def _has_other_machines(inventory: Path, tunnel: str) -> bool:
+def has_other_machines(inventory: Path, tunnel: str) -> bool:
     """Return whether an inventory gives addresses, and none of a tunnel's. A parser of YAML takes long to load."""
     text = re.sub(r"(?m)(^|\s)#.*", "", inventory.read_text("utf-8", "replace")) if inventory.is_file() else ""
     hosts = {split_destination(gate)[-1] for gate in tunnel.split(",")}
@@ -73,7 +73,7 @@ def _read(path: str, inventory: Path) -> Mapping[str, str]:
     if unsafe := [name for name, value in variables.items() if not _is_harmless(name, value)]:
         raise CtlError(f"{unsafe[0]} in {path} says more than where ssh logs in, and could run a program: {hint}")
     # site.yml has last run with another inventory or on another branch, or a colleague has moved the cluster
-    if _has_other_machines(inventory, tunnel := variables.get("FLEETCTL_TUNNEL", "")):
+    if has_other_machines(inventory, tunnel := variables.get("FLEETCTL_TUNNEL", "")):
         raise CtlError(
             f"{path} leads to {tunnel}, which {inventory} does not have: run site.yml with that inventory,"
             " or give the file with --cluster if you mean those machines"

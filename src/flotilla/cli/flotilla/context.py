@@ -11,7 +11,7 @@ import os
 import sys
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 from ...client.flags import Flag, Options
@@ -52,18 +52,21 @@ def _in_background(work: Callable[[], object]) -> Iterator[None]:
         raise errors[0]
 
 
-def _find_host(name: str) -> str:
-    """Return the address of a host of the nearest inventory, or "". The cluster knows only the hosts' own names."""
+def _find_host(tunnel: str, name: str) -> str:
+    """Return the address of a host of the nearest inventory, or "". The cluster knows only the hosts' own names.
+
+    :param tunnel: the machines through which the command goes; an inventory without them is of another cluster
+    """
     from pathlib import Path
 
     from ...compose.documents import read_documents
     from ...compose.install import ComposeError
-    from ..fleetctl.folder_cluster import INVENTORY
+    from ..fleetctl.folder_cluster import INVENTORY, has_other_machines
     from .init_inventory import find_host
 
     with contextlib.suppress(OSError, ComposeError):  # the caller says that there is no such machine
         paths = (folder / INVENTORY for folder in (Path.cwd(), *Path.cwd().parents))
-        if path := next(filter(Path.exists, paths), None):
+        if (path := next(filter(Path.exists, paths), None)) and not (tunnel and has_other_machines(path, tunnel)):
             return find_host(next(iter(read_documents(str(path))), None), name)
     return ""
 
@@ -79,7 +82,7 @@ class Context:
                 options.put(flag.name, flag.read(given[flag.name], f"--{flag.name}"))
         complete_options(options, os.environ, connects=given.get("verb") not in ("init", "completion"))
         self.session = Session(options, is_of_flotilla=True)
-        self.session.find_host = _find_host
+        self.session.find_host = partial(_find_host, options.text("tunnel"))
         self.files: list[str] = [*given.get("files", ()), *given.get("more_files", ())]
         self._env_files: list[str] = [*given.get("env_file", ()), *given.get("more_env_file", ())]
         self._profiles: list[str] = [*given.get("profile", ()), *given.get("more_profile", ())]

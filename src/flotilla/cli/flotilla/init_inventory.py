@@ -119,9 +119,14 @@ def list_missing(inventory: Any, logins: Sequence[Login]) -> list[str]:
 
 
 def find_host(inventory: Any, name: str) -> str:
-    """Return the address or DNS name that an inventory gives the host of this name, or ""."""
-    given = (inner(_get_hosts(group).get(name), ["ansible_host"]) for _name, group in _list_groups(inventory))
-    return _spell(str(next(filter(None, given), "")))
+    """Return the address or DNS name that an inventory gives the host of this name, or "".
+
+    One that several hosts share, each with its port, would lead to the same machine for all of them.
+    """
+    hosts = (host for _name, group in _list_groups(inventory) for host in _get_hosts(group).items())
+    given = {one: _spell(str(found)) for one, variables in hosts if (found := inner(variables, ["ansible_host"]))}
+    address = given.pop(name, "")
+    return "" if address in given.values() else address
 
 
 def count_hosts(inventory: Any, name: str) -> int:
