@@ -71,6 +71,13 @@
           ansible.builtin.debug:
             msg: "{{ __reboot_drain.homeless.values() | list }}"
           when: __reboot_drain.homeless | length > 0
+
+        # The drain may have waited for a job or a backup for hours.
+        - name: reboot_machine | Require all etcd members to be still healthy
+          flotilla.cluster.etcd_cluster_info:
+            members: "{{ __flotilla_plan.hosts[inventory_hostname].etcd_access.names }}"
+            wait: true
+          register: __reboot_members
       rescue:
         # Otherwise the units that stick to it would stay down.
         - name: reboot_machine | Return the machine to service without a reboot
@@ -80,7 +87,9 @@
 
         - name: reboot_machine | Report why the machine was not rebooted
           ansible.builtin.fail:
-            msg: "{{ inventory_hostname }} was not rebooted, as it could not be drained: {{ __reboot_drain.msg }}"
+            msg: >-
+              {{ inventory_hostname }} was not rebooted, as
+              {{ ('it could not be drained: ' ~ __reboot_drain.msg) if __reboot_drain is failed else __reboot_members.msg }}
 
     - name: reboot_machine | Transfer etcd leadership
       flotilla.cluster.etcd_member:
