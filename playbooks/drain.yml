@@ -3,7 +3,7 @@
 #   ansible-playbook -i INVENTORY flotilla.cluster.drain -e drain_hosts=core-02      (several with commas)
 # It fails if a unit is down afterwards, such as one that sticks to the machine. Stop such a unit first if that is intended.
 # Volumes move with their units, unless drain_volumes=false; writable folders of the machine do not.
-# drain_timeout: seconds that one machine may take (300), not counting the wait for a backup that has begun.
+# drain_timeout: seconds that one machine may take (300), not counting the wait for a backup or a job's run that has begun.
 # The cluster goes on with a longer copy: run this again to wait for it.
 - name: Check the inventory
   ansible.builtin.import_playbook: plays/require_hosts.yml

@@ -5,7 +5,7 @@
 #   ... -e reboot_always=true                                                all of them
 #   ... -e reboot_upgrade=true                                               after an upgrade of all packages, with apt
 # Units that stick to a machine are down during its reboot; the play fails if a unit is not up again afterwards.
-# A drain that is not over within drain_timeout is undone, and the play fails without that reboot.
+# A drain that is not over within drain_timeout is undone, and the play fails without that reboot. It first waits for jobs that run.
 # Others: reboot_timeout (600 s for a machine to come back), drain_timeout (300 s), --limit for some of the machines.
 # The next run on the same controller finishes an interrupted one. Another controller waits until the lock expires, or continues
 # at once with reboot_owner: the name of the run that holds the lock, as shown in the error.

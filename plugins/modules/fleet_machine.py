@@ -51,7 +51,7 @@ options:
     type: bool
     default: false
   timeout:
-    description: Timeout in seconds. It begins anew after a backup for which a drain has waited.
+    description: Timeout in seconds. It begins anew after a backup or a job's run for which a drain has waited.
     type: float
     default: 300
 extends_documentation_fragment:

@@ -44,7 +44,9 @@ options:
     choices: [present, absent]
     default: present
   timeout:
-    description: Seconds to wait for a move. After them the module fails, and the cluster goes on with the move.
+    description:
+      - Seconds to wait for a move. After them the module fails, and the cluster goes on with the move.
+      - The wait for a job's run, before the move begins, does not count.
     type: float
     default: 3600
 extends_documentation_fragment:

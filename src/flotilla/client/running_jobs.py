@@ -55,8 +55,8 @@ def await_runs(
         runs = {run for run in _list_runs(cluster, machines) if application in ("", run.application)}
         for run in sorted(one for one in runs if one[:3] not in first):
             first[run[:3]] = run
-            command = f"flotilla -p {run.application} stop {run.service}"
-            tell(f"Waiting for the end of the job {run.service} of {run.application}; '{command}' cuts its run")
+            hint = f"'flotilla -p {run.application} stop {run.service}' cuts it, and ends its schedule until 'up'"
+            tell(f"Waiting for the end of the job {run.service} of {run.application}; {hint}")
         if runs.isdisjoint(first.values()):
             return
         time.sleep(LOOK_SECONDS)
