@@ -3,6 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Work for one application that must not grow with the others. It is counted, and never timed."""
 
+import json
 from collections.abc import Callable
 
 import pytest
@@ -13,6 +14,7 @@ from support.wait import wait
 from flotilla.client import applications
 from flotilla.common.unit import file
 from flotilla.fleetd.protection.operations import Operations
+from flotilla.fleetd.releases.store import ReleaseStore
 from flotilla.messages.releases import ClusterState
 
 BLOG = "services: {web: {image: 'web:1', volumes: ['data:/d']}}\nvolumes: {data: DATA}"
@@ -63,3 +65,30 @@ def test_lists_do_not_read_the_options_of_units_again(shop: Shop, monkeypatch: p
     assert "2/2" in shop.ok("ls")
     assert "running" in shop.ok("ps")
     assert hashes == needs == []
+
+
+def test_status_goes_through_all_records_equally_often_for_one_application_and_for_two(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    passes, read = [], ReleaseStore.read_records
+
+    class Counted(dict):
+        def values(self):
+            passes.append(1)
+            return super().values()
+
+    async def read_counted(store: ReleaseStore):
+        records = await read(store)
+        records.states, records.volumes = Counted(records.states), Counted(records.volumes)
+        return records
+
+    def count_passes(applications: int) -> int:
+        passes.clear()
+        assert len(json.JSONDecoder().raw_decode(shop("status", "--format=json")[1])[0]["applications"]) == applications
+        return len(passes)
+
+    monkeypatch.setattr(ReleaseStore, "read_records", read_counted)
+    deploy_blog(shop)
+    alone = count_passes(1)
+    shop.up(1)
+    assert count_passes(2) == alone > 0

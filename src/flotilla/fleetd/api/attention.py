@@ -8,7 +8,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from ...common.unit.file import runs_once
@@ -47,10 +47,12 @@ def _describe_notice(records: ClusterRecords, notice: n.Notice, is_wrong: bool) 
 
 
 def _list_replica_problems(
-    records: ClusterRecords, application: str, replicas: Iterable[ReplicaView]
+    records: ClusterRecords, application: str, replicas: Iterable[ReplicaView], refused: Collection[tuple[str, str]]
 ) -> Iterator[tuple[str, Problem]]:
-    """Yield each replica that is not well, with the key that its notice would have."""
-    refused = {(records.host_name(one.machine), one.name) for one in records.states.values() if one.error}
+    """Yield each replica that is not well, with the key that its notice would have.
+
+    :param refused: host name and unit of each state with an error
+    """
     ids = {records.host_name(machine): machine for machine in records.presence}
     for one in replicas:
         is_wrong = one.state in _DOWN or (one.machine, one.unit) in refused
@@ -96,12 +98,13 @@ def list_problems(
     found = {
         one.key: _describe_notice(records, one, not one.is_advice) for one in (*certain, *list_data_notices(records))
     }
+    refused = {(records.host_name(one.machine), one.name) for one in records.states.values() if one.error}
     for application in (one for one in applications if not n.is_on_trial(records, one.name)):
         if application.releases and application.releases[0].state not in (DEPLOYING, ROLLING_BACK):
-            found.update(_list_replica_problems(records, application.name, application.replicas))
+            found.update(_list_replica_problems(records, application.name, application.replicas, refused))
     found.update(_list_ended_units(records))
     plain = [one for one in stored_units(records, {""}) if not one.application]
-    found.update(_list_replica_problems(records, "", list_replicas(records, plain)))
+    found.update(_list_replica_problems(records, "", list_replicas(records, plain), refused))
     seen_now = {*found, *(notice.key for notice in n.of_units(records))}
     for notice in notices:
         if notice.kind == "unit" and (notice.key in seen_now or _may_last(records, notice)):  # it has the fix

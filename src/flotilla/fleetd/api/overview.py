@@ -101,11 +101,14 @@ class Overviews:
         for unit in observe.stored_units(records, set(names)):
             units.setdefault(unit.application, []).append(unit)
         machines, applications = observe.cluster_machines(records, {}), []
+        with_data = {one.application for one in records.volumes.values()}
         for history in (records.applications[name] for name in names):
             own = units.get(history.name, ())
             entrances = await self._read_entrances(history) if "addresses" in request.query else None
             addresses = entrances.list_addresses(machines, own) if entrances else []
-            applications.append(overview.describe_application(records, history, own, addresses))
+            applications.append(
+                overview.describe_application(records, history, own, addresses, history.name in with_data)
+            )
         verdicts = judge_standbys(records)
         applications = [
             replace(one, standby_verdict=verdicts.get(one.name), verified=judge_verifications(records, one.name))

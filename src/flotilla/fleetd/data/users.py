@@ -140,7 +140,12 @@ class Users:
 
     def protection(self, volume: Volume) -> Protected | None:
         """Return the standby that a volume is part of, if any."""
-        return next((one for one in self.protected.values() if volume.key in [v.key for v in one.volumes]), None)
+        return self._protected_by_volume.get(volume.key)
+
+    @cached_property
+    def _protected_by_volume(self) -> dict[Key, Protected]:
+        """Of two applications that share a volume, the first one counts."""
+        return {volume.key: one for one in reversed(self.protected.values()) for volume in one.volumes}
 
     def _refusal(self, volumes: Collection[Volume], names: Collection[str], host: Host, later: bool) -> str:
         """Why a machine cannot take these volumes and units, or "".

@@ -55,11 +55,13 @@ def judge_verification(
 
 def judge_verifications(records: ClusterRecords, application: str) -> dict[str, Verdict]:
     """Return the verdicts on the copies of all of an application's data, by STANDBY and BACKUP."""
-    record, volumes = records.get_protection(application), records.volumes.values()
+    record = records.get_protection(application)
+    if not (record.verified or any(find_untried(record, origin) for origin in VERIFY)):
+        return {}
     copies = (copy for copy in records.snapshots.values() if copy.application == application and copy.is_copy)
     has_backup = record.backup and record.target == record.repository
     places = {STANDBY: [copy.machine for copy in copies], BACKUP: [record.repository] if has_backup else []}
-    ids = {"", *(volume.id for volume in volumes)}  # that of a global service has none
+    ids = {"", *(volume.id for volume in records.volumes.values())}  # that of a global service has none
     return {
         origin: verdict for origin in places if (verdict := judge_verification(record, origin, places[origin], ids))
     }

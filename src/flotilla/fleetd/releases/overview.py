@@ -81,7 +81,11 @@ def _describe_address(application: str, one: Address) -> AddressView:
 
 
 def describe_application(
-    records: ClusterRecords, history: Application, units: Sequence[StoredUnit], addresses: Sequence[Address]
+    records: ClusterRecords,
+    history: Application,
+    units: Sequence[StoredUnit],
+    addresses: Sequence[Address],
+    has_data: bool,
 ) -> ApplicationView:
     """Return an application with these units and addresses. The times of its copies are those of copies that exist."""
     name, backup = history.name, records.get_protection(history.name).backup
@@ -103,7 +107,7 @@ def describe_application(
         tuple(_describe_address(name, one) for one in addresses),
         int(backup.time) if backup else 0,
         int(max(copies, default=0)),
-        any(one.application == name for one in records.volumes.values()),
+        has_data,
         history.clone.source if history.clone else "",
     )
 
