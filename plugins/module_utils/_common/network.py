@@ -349,7 +349,7 @@ class Route:
 
     def takes_host(self, host: str) -> bool:
         """Return whether it fits all requests of another route's ``host``."""
-        return self.host in ("", host) or (bool(host) and self.host == f"*.{host.partition('.')[2]}")
+        return self.host in list_taking_hosts(host)
 
     def conflict(self, other: Route) -> str:
         """Return what both routes want and only one can have, such as "port 80"; "" if they can share a machine."""
@@ -363,6 +363,11 @@ class Route:
         shares = self.mode == other.mode == "http" and (self.address, self.tls) == (other.address, other.tls)
         port = f"port {first}{'/udp' * (self.mode == 'udp')}"
         return "" if shares and (self.host, self.path) != (other.host, other.path) else port
+
+
+def list_taking_hosts(host: str) -> set[str]:
+    """Return each ``host`` with which a route fits all requests of this one: itself, its wildcard, and "" for all."""
+    return {host, f"*.{host.partition('.')[2]}", ""} if host else {""}
 
 
 @codec.exact

@@ -4,6 +4,7 @@
 """Which routes a machine's proxy serves, and with which servers."""
 
 from dataclasses import replace
+from itertools import product
 from typing import Any
 
 import pytest
@@ -128,3 +129,39 @@ def test_no_rule_follows_the_proxys_own_answer(changes: dict[str, Any]) -> None:
     (lines,) = haproxy.configuration(view(), [("shop", replace(SHOP, **changes))], False).backends.values()
     actions = [line.split()[1] for line in lines if line.startswith("http-request ")]
     assert [action for action in actions if action in ("redirect", "return")] == actions[-1:]
+
+
+def test_a_route_is_left_out_for_the_first_served_one_that_it_conflicts_with() -> None:
+    changes = [{}, {"host": ""}, {"host": BLOG.host}, {"path": "/a"}, {"tls": True}, {"address": "::1"}, {"port": 81}]
+    kinds = [replace(SHOP, **one) for one in changes]
+    forwarded = replace(SHOP, host="", mode="tcp", is_forwarded=True)
+    kinds += [replace(forwarded, **one) for one in ({}, {"mode": "udp"}, {"port": 79, "count": 3})]
+    for routes in product(kinds, repeat=3):
+        served, errors = [], {}
+        for name, route in zip("abc", routes, strict=True):
+            if rivals := [(wanted, owner) for owner, other in served if (wanted := route.conflict(other))]:
+                wanted, owner = rivals[0]
+                errors[name] = [f"cannot serve {wanted} for {name}, as {owner} has it: remove it from one of them"]
+            else:
+                served.append((name, route))
+        applications = {name: ApplicationNetwork(routes=(route,)) for name, route in zip("abc", routes, strict=True)}
+        assert haproxy.select(view(applications=applications), lambda _application, _route: "") == (served, errors)
+
+
+def test_twice_the_applications_take_twice_the_looks_at_routes(monkeypatch: pytest.MonkeyPatch) -> None:
+    def count_looks(count: int) -> int:
+        applications = {}
+        for number in range(count):
+            plain = replace(SHOP, host=f"{number}.example")
+            secure = replace(plain, port=443, tls=True, trusted_proxies=("10.0.0.0/8",))
+            published = replace(SHOP, host="", port=2000 + number, mode="tcp")
+            applications[f"shop{number}"] = ApplicationNetwork(routes=(plain, secure, published))
+        seen, looks = view(applications=applications), []
+        with monkeypatch.context() as patch:
+            patch.setattr(Route, "__getattribute__", lambda *given: looks.append(1) or object.__getattribute__(*given))
+            served, errors = haproxy.select(seen, lambda _application, _route: "")
+            haproxy.configuration(seen, served, False)
+        assert (len(served), errors) == (3 * count, {})
+        return len(looks)
+
+    assert 0 < count_looks(40) < 2.02 * count_looks(20)

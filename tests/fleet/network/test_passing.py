@@ -235,4 +235,4 @@ def test_an_idle_connection_stays_for_a_minute_and_a_load_balancers_for_longer(s
 def test_a_host_is_strict_if_its_requests_can_reach_a_guard_or_a_guarded_service(other, level):
     route = Route("front", 80, "web", host=FILES, path="/api")
     routes = [route, replace(route, **{"path": "", **other})]
-    assert strictness.judge_host(FILES, routes, strictness.list_guarded(routes)).name == level
+    assert strictness.judge_host(FILES, strictness.group_by_host(routes), strictness.list_guarded(routes)).name == level

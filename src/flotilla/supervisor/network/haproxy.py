@@ -150,35 +150,59 @@ def _place(address: str, port: int) -> str:
     return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
 
+class _Selection:
+    """The routes that are served so far, kept so that a new one is compared with only a few of them."""
+
+    def __init__(self) -> None:
+        self.served: list[Served] = []
+        self._by_port: dict[int, dict[object, dict[tuple[str, str], int]]] = {}
+        """Indexes of ``served`` by port, or 0 for a range, then by how they listen, then by host name and path."""
+
+    def add(self, application: str, route: Route) -> None:
+        listeners = self._by_port.setdefault(route.port if route.count == 1 else 0, {})
+        alike = listeners.setdefault((route.address, route.ports, route.mode, route.tls), {})
+        alike[route.host, route.path] = len(self.served)
+        self.served.append((application, route))
+
+    def find_conflict(self, application: str, route: Route) -> str:
+        """Return the error about the first served route that has what this one wants, or ""."""
+        ports = (route.port, 0) if route.count == 1 else self._by_port
+        indexes = set()
+        for alike in (one for port in ports for one in self._by_port.get(port, {}).values()):
+            # it conflicts with all of these, or at most with that of its own host name and path
+            first = next(iter(alike.values()))
+            indexes |= {first, alike.get((route.host, route.path), first)}
+        for owner, other in (self.served[index] for index in sorted(indexes)):
+            if wanted := route.conflict(other):
+                return f"cannot serve {wanted} for {application}, as {owner} has it: remove it from one of them"
+        return ""
+
+
 def select(view: View, refusal: Callable[[str, Route], str]) -> tuple[list[Served], dict[str, list[str]]]:
     """Return the routes that this machine serves, and by application why it leaves out others.
 
     :param refusal: returns why the machine cannot serve a route of an application, or ""
     """
-    served: list[Served] = []
+    selection = _Selection()
     errors: dict[str, list[str]] = {}
     for application, network in sorted(view.applications.items()):
         for route in network.routes:
             if not has_metadata(view.metadata, route.metadata):
                 continue
-            # a plan refuses these, unless two applications were deployed at the same moment
-            taken = (
-                f"cannot serve {wanted} for {application}, as {owner} has it: remove it from one of them"
-                for owner, other in served
-                if (wanted := route.conflict(other))
-            )
             damaged = (
                 "" if is_route(route) else f"has a damaged route for port {route.port}: deploy {application} again"
             )
-            if error := damaged or next(taken, "") or refusal(application, route):
+            # a plan refuses a conflict, unless two applications were deployed at the same moment
+            if error := damaged or selection.find_conflict(application, route) or refusal(application, route):
                 errors.setdefault(application, []).append(error)
                 closed = replace(route, trusted_proxies=(), options=_CLOSED)
                 # else a shorter path would take its requests, without its guard
-                if route.options.guards and is_route(closed) and not refusal(application, closed):
-                    served += [(application, closed)] * (not any(closed.conflict(other) for _owner, other in served))
+                can_close = route.options.guards and is_route(closed) and not refusal(application, closed)
+                if can_close and not selection.find_conflict(application, closed):
+                    selection.add(application, closed)
             else:
-                served.append((application, route))
-    return served, errors
+                selection.add(application, route)
+    return selection.served, errors
 
 
 def _servers(view: View, route: Route) -> frozenset[str]:
@@ -315,8 +339,9 @@ def _for_path(route: Route) -> str:
 def _refuse_unclear(routes: Sequence[Route], secure: Sequence[Route], guarded: Collection[str]) -> Iterator[str]:
     """Yield the rules that refuse what could be read in two ways, for the hosts at which a guard needs that."""
     by_host = {route.host: route for route in sorted((*routes, *secure), key=lambda one: one.precedence, reverse=True)}
+    ports = [strictness.group_by_host(some) for some in (routes, secure)]
     levels = [
-        (_for_host(route), max(strictness.judge_host(host, some, guarded) for some in (routes, secure)))
+        (_for_host(route), max(strictness.judge_host(host, port, guarded) for port in ports))
         for host, route in by_host.items()
     ]
     yield from strictness.ONE_TARGET
@@ -355,7 +380,8 @@ def _mark_https(routes: Sequence[Route], secure: Sequence[Route]) -> Iterator[st
         acl = f"trusted-{_digest(route.host, route.trusted_proxies)}"
         yield from (f"acl {acl} src {one}" for one in route.trusted_proxies)
         # a name has its own routes, and its own trust, also below a wildcard
-        names = sorted({one.host for one in routes if one.host != route.host and route.takes_host(one.host)})
+        others = routes if route.host.startswith("*") else ()
+        names = sorted({one.host for one in others if one.host != route.host and route.takes_host(one.host)})
         yield from (f"acl {acl}-not {_HOST} -m str {name}" for name in names)
         asked = f"{_for_host(route)}{f' !{acl}-not' * bool(names)}"
         yield f"http-request set-var(txn.was_https) bool(1) if {asked} {acl} {_CLAIMS_HTTPS}"

@@ -12,10 +12,10 @@ a path, it also answers 400 to paths such as ``/a/../b``, ``/a;b/c`` and those w
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from enum import IntEnum
 
-from ...common.network import Route
+from ...common.network import Route, list_taking_hosts
 
 _HAS_CONTROLS = "{ path -i -m reg '%([01][0-9a-f]|7f)' }"
 _CLIMBS = r"{ path -i -m reg '(/|\\|%2f|%5c)([.]|%2e){2}([/\\;]|%(2[03f]|3[bf]|5c)|$)' }"
@@ -56,10 +56,19 @@ def list_guarded(routes: Iterable[Route]) -> set[str]:
     return {name for route in routes if _turns_away(route) for name in (route.service, route.announced) if name}
 
 
-def judge_host(host: str, routes: Sequence[Route], guarded: Collection[str]) -> Level:
+def group_by_host(routes: Iterable[Route]) -> dict[str, list[Route]]:
+    """Return routes by their ``host``."""
+    by_host: dict[str, list[Route]] = {}
+    for route in routes:
+        by_host.setdefault(route.host, []).append(route)
+    return by_host
+
+
+def judge_host(host: str, by_host: Mapping[str, Sequence[Route]], guarded: Collection[str]) -> Level:
     """Return the level of a route's ``host`` among the routes of a port. ``guarded`` is of :func:`list_guarded`."""
+    takers = (route for one in list_taking_hosts(host) for route in by_host.get(one, ()))
     reached = []
-    for route in sorted((route for route in routes if route.takes_host(host)), key=lambda route: route.precedence):
+    for route in sorted(takers, key=lambda route: route.precedence):
         reached.append(route)
         if not route.path:  # it takes all that is left
             break
