@@ -5,6 +5,7 @@
 
 from dataclasses import replace
 from itertools import product
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -12,7 +13,7 @@ from network_views import API, replica, view
 
 from flotilla.common.network import UNHEALTHY, ApplicationNetwork, Route, RouteOptions
 from flotilla.store.services import Announcement
-from flotilla.supervisor.network import haproxy
+from flotilla.supervisor.network import haproxy, proxy
 
 SHOP = Route("front", 80, "api", "api", 8080, host="shop.example")
 BLOG = replace(SHOP, host="blog.example")
@@ -149,6 +150,9 @@ def test_a_route_is_left_out_for_the_first_served_one_that_it_conflicts_with() -
 
 
 def test_twice_the_applications_take_twice_the_looks_at_routes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(proxy, "_certificate", lambda _application, _route: Path(__file__))
+    monkeypatch.setattr(proxy, "_certificate_error", lambda _path, _digest: "")
+
     def count_looks(count: int) -> int:
         applications = {}
         for number in range(count):
@@ -156,11 +160,13 @@ def test_twice_the_applications_take_twice_the_looks_at_routes(monkeypatch: pyte
             secure = replace(plain, port=443, tls=True, trusted_proxies=("10.0.0.0/8",))
             published = replace(SHOP, host="", port=2000 + number, mode="tcp")
             applications[f"shop{number}"] = ApplicationNetwork(routes=(plain, secure, published))
-        seen, looks = view(applications=applications), []
+        announced = tuple(Announcement(name, f"{name}.service", "a", "192.0.2.1", 80) for name in applications)
+        seen, looks = view(applications=applications, announced=announced), []
         with monkeypatch.context() as patch:
             patch.setattr(Route, "__getattribute__", lambda *given: looks.append(1) or object.__getattribute__(*given))
             served, errors = haproxy.select(seen, lambda _application, _route: "")
             haproxy.configuration(seen, served, False)
+            proxy.Proxy()._certificates(served)
         assert (len(served), errors) == (3 * count, {})
         return len(looks)
 

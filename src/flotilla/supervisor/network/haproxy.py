@@ -210,7 +210,7 @@ def _servers(view: View, route: Route) -> frozenset[str]:
     route = view.resolve(route)
     own = {_place(one.address, route.choose_target(one)) for one in view.ready(route.service)}
     units = {one.unit for one in view.containers(route.service)}
-    announced = (one for one in view.announced if one.service == route.announced and one.unit not in units)
+    announced = (one for one in view.announced_by_name.get(route.announced, ()) if one.unit not in units)
     return frozenset(
         own
         | {_place(one.address, one.port) for one in announced if not (route.service and view.is_container(one.address))}

@@ -219,7 +219,8 @@ class Proxy:
                     usable.append((route, path, digest))
         for route, path, digest in usable:
             # HAProxy prefers an ECDSA wildcard to a name's own RSA certificate, unless the wildcard excludes that name
-            beside = (one.host for one, _path, _digest in usable if one.key[:2] == route.key[:2])
+            others = usable if route.host.startswith("*") else []
+            beside = (one.host for one, _path, _digest in others if one.key[:2] == route.key[:2])
             hosts = [route.host, *(f"!{host}" for host in beside if host != route.host and route.takes_host(host))]
             lists[haproxy.certificate_list(route.address, route.port)] += f"# {digest}\n{path} {' '.join(hosts)}\n"
         return lists

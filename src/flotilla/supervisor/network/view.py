@@ -63,6 +63,13 @@ class View:
         return {service.name: service for network in self.applications.values() for service in network.services}
 
     @cached_property
+    def announced_by_name(self) -> dict[str, list[Announcement]]:
+        by_name: dict[str, list[Announcement]] = {}
+        for one in self.announced:
+            by_name.setdefault(one.service, []).append(one)
+        return by_name
+
+    @cached_property
     def gateways(self) -> frozenset[str]:
         """The machines' own addresses in the network, at which services with ``network_mode: host`` are reached."""
         return frozenset(peer.gateway for peer in self.peers.values())
