@@ -4,6 +4,7 @@
 """The machines and units on the page of ``flotilla web``, in headless Chromium."""
 
 import asyncio
+import json
 import sys
 import time
 from collections.abc import AsyncIterator
@@ -20,11 +21,13 @@ from simulated import SimulatedCluster, machine
 from support.etcd import running_etcd
 from support.wait import wait_async
 
+from flotilla.common import codec
 from flotilla.etcd import op_put
 from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.cluster.remote_exec import Answer
 from flotilla.fleetd.leader.notices import Record, encode
+from flotilla.messages.overview import ApplicationView, JobRun, ReplicaView
 from flotilla.store.files import Cipher, FileStore
 from flotilla.store.keys import Keys
 
@@ -132,6 +135,21 @@ async def test_the_page_drains_a_machine_and_shows_one_that_dies(
         await page.shows("#log", f"{victim.ip} is gone")
         await page.click("Overview")
         await page.shows("#trouble", "is gone")
+
+
+async def test_the_question_before_a_drain_names_the_runs_that_it_cuts(
+    machines: list[FakeMachine], tmp_path: Path
+) -> None:
+    replicas = [
+        ReplicaView("report", "report", "shop-report.service", "running", "a", last_run=JobRun("running", 1)),
+        ReplicaView("report", "report", "shop-report.service", "running", "b", last_run=JobRun("running", 1)),
+        ReplicaView("mail", "mail", "shop-mail.service", "scheduled", "a", last_run=JobRun("succeeded", 1)),
+        ReplicaView("web-1", "web", "shop-web@1.service", "running", "a"),
+    ]
+    applications = json.dumps([codec.encode(ApplicationView("shop", replicas=replicas)), {"name": "wiki"}])
+    async with page_of(machines[0].registry, tmp_path) as page:
+        told = await page.js(f"import('./actions.js').then(({{ listCutRuns }}) => listCutRuns({applications}, 'a'))")
+    assert told == ["That cuts the job report of shop in three minutes. 'flotilla drain a' waits for its end."]
 
 
 async def _gone(witness: FakeMachine, machine_id: str) -> None:

@@ -56,7 +56,14 @@ async function describeDrain(id) {
       ({ message }) => [`Volumes without a backup may stay behind: ${message}`],
     ),
   ]);
-  return [`Move all that runs on ${name} to other machines?`, ...sentences.flat()];
+  return [`Move all that runs on ${name} to other machines?`, ...listCutRuns(cluster.applications ?? [], name), ...sentences.flat()];
+}
+
+/** Return a sentence for each job that runs on the machine with this name. A page may be closed, so it does not wait for them. */
+export function listCutRuns(applications, name) {
+  return applications.flatMap(({ name: application, replicas = [] }) => replicas
+    .filter(({ machine, last_run: run }) => machine === name && run?.result === "running")
+    .map((job) => `That cuts the job ${job.name} of ${application} in three minutes. 'flotilla drain ${name}' waits for its end.`));
 }
 
 /** Return the sentences of a MachineLoss of messages/what_if.py. */
