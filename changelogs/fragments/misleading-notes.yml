@@ -1,15 +1,15 @@
 ---
 bugfixes:
-  - volumes - C(down -v) also removes what a machine that has just returned from a failover sets aside.
+  - volumes - ``down -v`` also removes what a machine that has just returned from a failover sets aside.
   - volumes - A volume with project files belongs to its application before a container has written to it.
   - volumes - Refusals name the service that mounts a volume, and no notice names a copy that may not exist.
   - backups - A global service's volume that was removed and made anew is no longer shown with the backup of the old one.
-  - backups - C(restore --lost) names a clone that has lost its data, and does not fail for it.
+  - backups - ``restore --lost`` names a clone that has lost its data, and does not fail for it.
   - releases - A rollback, and a change that is taken back with fleetctl or a module, no longer end before the old version runs again.
-  - fleetctl - C(restart) fails for a unit that dies within a second of its start.
-  - flotilla - C(history) calls a release C(superseded) whose watch a later one has taken over, and C(ps) shows no next run in the past.
-  - flotilla - The hint at C(docker compose down) is given only for containers of docker compose, and traefik gets no warning about networks.
-  - fleetd - A machine that an upgrade has missed is a notice after an hour. The notice of an unhealthy replica names commands of C(flotilla).
+  - fleetctl - ``restart`` fails for a unit that dies within a second of its start.
+  - flotilla - ``history`` calls a release ``superseded`` whose watch a later one has taken over, and ``ps`` shows no next run in the past.
+  - flotilla - The hint at ``docker compose down`` is given only for containers of docker compose, and traefik gets no warning about networks.
+  - fleetd - A machine that an upgrade has missed is a notice after an hour. The notice of an unhealthy replica names commands of ``flotilla``.
   - fleetd - An answer that etcd refuses is logged, and no longer reported as a machine that does not answer.
-  - etcd - Modules wait for an election up to their C(timeout) while a majority of members answers, and not just for five seconds.
-  - etcd - The leader's probe of the members made etcd 3.6 log C(invalid auth token) every ten seconds.
+  - etcd - Modules wait for an election up to their ``timeout`` while a majority of members answers, and not just for five seconds.
+  - etcd - The leader's probe of the members made etcd 3.6 log ``invalid auth token`` every ten seconds.

@@ -5,7 +5,7 @@ minor_changes:
 breaking_changes:
   - >-
     Standby - if a machine and its standby machine are lost together, ``restore`` and ``volume rm`` are refused, as the two may be running
-    on by themselves. Bring one of them back, or switch the first off, take both out of the inventory and run ``site.yml``.
+    on by themselves. Bring one of them back, or switch both off and drain them, as the refusal says.
 bugfixes:
   - >-
     fleet - a fleetd that is restarted while etcd does not answer stops its ``OnPartition=stop`` units when the machine's lease ends.
