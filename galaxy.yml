@@ -1,7 +1,7 @@
 ---
 namespace: flotilla
 name: cluster
-version: 5.0.0
+version: 6.0.0
 readme: README.md
 authors:
   - flotilla.cluster contributors

@@ -6,4 +6,4 @@
 from __future__ import annotations
 
 # As in galaxy.yml, which is not on the machines, and in common/protocol.py; "make release" sets all three.
-__version__ = "5.0.0"
+__version__ = "6.0.0"

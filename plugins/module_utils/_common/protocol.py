@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 #: The version of the collection, for modules, which have no galaxy.yml; "make release" sets it.
-RELEASE = "5.0.0"
+RELEASE = "6.0.0"
 #: The number of all formats together: of requests about applications and volumes, and of what a cluster stores.
 PROTOCOL = 6
 #: The lowest protocol of a cluster that site.yml upgrades.

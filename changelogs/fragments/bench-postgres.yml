@@ -1,3 +1,0 @@
----
-trivial:
-  - "``make bench-postgres`` measures PostgreSQL with a standby beside Patroni and pgBackRest; docs/postgresql.md has the figures."
