@@ -97,18 +97,22 @@ def make_history(shop, notes, settings):
     return backups
 
 
+@pytest.fixture
+def lab(tmp_path):
+    """As a fixture it outlasts a failure, whose hosts' logs are then kept."""
+    with Lab(tmp_path, "upgrade", "up-", packages="installed", variables={"fleet_listen": "0.0.0.0:49153"}) as made:
+        yield made
+
+
 @pytest.mark.parametrize("commit", list_earlier_commits())
-def test_site_yml_restarts_no_container_and_all_that_was_stored_opens(tmp_path, commit):
+def test_site_yml_restarts_no_container_and_all_that_was_stored_opens(tmp_path, lab, commit):
     old_program = unpack(commit, tmp_path / "release")
     earlier, later = install(tmp_path / "earlier", tmp_path / "release"), install(tmp_path / "later", ROOT)
     for path in (later["tree"] / name for name in WITH_VERSION):
         path.write_text(path.read_text().replace(f'"{RELEASE}"', f'"{NEXT}"'))
     for name in ("shop", "notes"):
         create_repository(tmp_path / "repositories" / name, PASSWORD)
-    with (
-        Lab(tmp_path, "upgrade", "up-", packages="installed", variables={"fleet_listen": "0.0.0.0:49153"}) as lab,
-        serve_backups(lab, tmp_path / "repositories") as server,
-    ):
+    with serve_backups(lab, tmp_path / "repositories") as server:
         lab.ansible_playbook = PLAIN_ANSIBLE  # the other one knows the checkout's plugins only
         lab.environment["PATH"] = f"{docker_compose.path()}:{PROGRAMS}"
         restored.choose_podman_for_the_third(lab)
