@@ -441,6 +441,8 @@ releases:
           The notice of an unhealthy replica names commands of ``flotilla``.
         - fleetd - An answer that etcd refuses is logged, and no longer reported as
           a machine that does not answer.
+        - fleetd - a watch that etcd refuses for its token is tried again with a new
+          one. After a slow answer of etcd, commands failed with ``user name is empty``.
         - flotilla - The hint at ``docker compose down`` is given only for containers
           of docker compose, and traefik gets no warning about networks.
         - flotilla - ``history`` calls a release ``superseded`` whose watch a later
@@ -736,14 +738,14 @@ releases:
         - volume_info, ``flotilla volume inspect`` - the key ``recovery_windows``.
         - volume_info, ``flotilla volume ls --format json`` - the keys ``loses_no_commit``
           and ``standby_verdict``.
-      release_summary: "Most of what 5.0.0 only warned of is now prevented or refused. A PostgreSQL\
-        \ with a ``standby`` loses no commit, and can go back to any second.\nOne\
-        \ application cannot fill the disk, the log or etcd for the others. Three\
-        \ commands undo the loss of all machines. ``flotilla init``\nwrites the inventory,\
-        \ and ``flotilla status`` says what the death of each machine would cost.\n\
-        \nTo upgrade from 5.0.0, which restarts no container and cannot be undone:\n\
-        \n1. Run ``pip install --upgrade ansible-core netaddr``, and install this\
-        \ collection and its ``flotilla``, also in your CI.\n2. Run ``site.yml``,\
+      release_summary: "Most of what 5.0.0 only warned of is now prevented or refused.\
+        \ A PostgreSQL with a ``standby`` loses no commit, and can go back to any\
+        \ second.\nOne application cannot fill the disk, the log or etcd for the others.\
+        \ Three commands undo the loss of all machines. ``flotilla init``\nwrites\
+        \ the inventory, and ``flotilla status`` says what the death of each machine\
+        \ would cost.\n\nTo upgrade from 5.0.0, which restarts no container and cannot\
+        \ be undone:\n\n1. Run ``pip install --upgrade ansible-core netaddr``, and\
+        \ install this collection and its ``flotilla``, also in your CI.\n2. Run ``site.yml``,\
         \ and commit ``.pki``.\n3. Run ``from_git.yml`` for each repository.\n4. Run\
         \ ``flotilla up`` for each application. Without a restart, that adds its fences,\
         \ limits of retries and time zones. Until its next release,\n   a missing\
@@ -843,5 +845,6 @@ releases:
       - verifications-restores.yml
       - volume-id.yml
       - waiting-moves.yml
+      - watch-token.yml
       - wiped-subvolume.yml
     release_date: '2027-01-09'

@@ -44,8 +44,8 @@ _RENEW = "/v3/lease/keepalive"
 _STATUS = "/v3/maintenance/status"
 _WATCH = "/v3/watch"
 _WRITES = ("/v3/kv/txn", "/v3/lease/grant", "/v3/lease/revoke")
-_UNKNOWN_TOKEN = ("permission denied", "invalid auth token")
-"""What the end of a watch says when its token is none, or one that a restarted member has forgotten."""
+_UNKNOWN_TOKEN = ("permission denied", "invalid auth token", "user name is empty", "auth store is old")
+"""What the end of a watch says when its token is none, outdated, or one that a restarted member has forgotten."""
 FROZEN = (
     "everything on this machine stays as it is; when this is the registry that it shall follow, "
     "run fleetd --accept-registry there"
@@ -472,7 +472,7 @@ class Etcd:
         while True:
             # without reports of progress, a silent watch would go on at a revision that is compacted by then
             resumed = {**request, "start_revision": str(revision), "progress_notify": True}
-            async with aclosing(self._watch({"create_request": resumed}, meter)) as results:
+            async with aclosing(self._watch_with_token({"create_request": resumed}, meter)) as results:
                 async for result in results:
                     if result.get("canceled"):
                         yield result
@@ -488,13 +488,31 @@ class Etcd:
                     if is_wanted:
                         yield result
 
+    def _is_token_refused(self, exc: e.EtcdError) -> bool:
+        return bool(self._username) and any(said in str(exc) for said in _UNKNOWN_TOKEN)
+
+    async def _watch_with_token(self, body: Json, meter: streams.Meter | None) -> AsyncGenerator[Json, None]:
+        """Yield as :meth:`_watch` does. As a call is, a watch that is refused for its token is tried once more."""
+        for is_first in (True, False):
+            may_retry = is_first
+            try:
+                async with aclosing(self._watch(body, meter)) as results:
+                    async for result in results:
+                        may_retry = False
+                        yield result
+            except e.EtcdError as exc:
+                if not (may_retry and self._is_token_refused(exc)):
+                    raise
+            else:
+                return
+
     async def _watch(self, body: Json, meter: streams.Meter | None) -> AsyncGenerator[Json, None]:
         """Yield the answers of one member. It ends without an error only when the watch is to move."""
         await self._prepare(_WATCH)
         last: e.EtcdError = e.Unreachable("no endpoint")
         token, late = self._token, False
         for index in self._order():
-            endpoint = self._endpoints[index]
+            endpoint, sent = self._endpoints[index], self._token
             try:
                 response = await self._open_stream(endpoint, body)
             except e.EtcdError as exc:
@@ -511,10 +529,11 @@ class Etcd:
             except e.EtcdError as exc:
                 if response not in self.cluster.watches:
                     return
-                if self._username and any(said in str(exc) for said in _UNKNOWN_TOKEN):
-                    self._token, self._anonymous = "", False
-                # Cut off from the others it would take the next watch and end it again.
-                self._turn_to((index + 1) % len(self._endpoints))
+                if self._is_token_refused(exc):
+                    self._drop(sent)
+                    self._anonymous = False
+                else:  # cut off from the others it would take the next watch and end it again
+                    self._turn_to((index + 1) % len(self._endpoints))
                 raise
             finally:
                 self.cluster.watches.pop(response, None)

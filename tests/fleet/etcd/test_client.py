@@ -5,6 +5,7 @@
 
 import asyncio
 import contextlib
+import json
 import socket
 import time
 from collections.abc import AsyncIterator
@@ -88,6 +89,35 @@ async def test_a_watch_that_a_restarted_member_refuses_asks_for_another_token(
         async for _batch in client.watch("/a", 1):
             pass
     assert client._token == kept
+
+
+@pytest.mark.parametrize("reason", ["user name is empty", "invalid auth token", "revision of auth store is old"])
+@pytest.mark.parametrize("accepted", ["new", "none"])
+async def test_a_watch_that_is_refused_for_its_token_is_tried_once_with_a_new_one(reason: str, accepted: str) -> None:
+    """A token expires, and a call that is answered late drops it also for a watch that is just being opened."""
+    tokens = []
+
+    async def answer(request: web.Request) -> web.Response:
+        if request.path == "/v3/auth/authenticate":
+            return web.json_response({"token": "new"})
+        tokens.append(request.headers["Authorization"])
+        refusal = {} if tokens[-1] == accepted else {"canceled": True, "cancel_reason": f"etcdserver: {reason}"}
+        return web.Response(
+            text=json.dumps({"result": {"header": {"revision": "2"}, "created": True, **refusal}}) + "\n"
+        )
+
+    (application := web.Application()).router.add_post("/{path:.*}", answer)
+    async with TestServer(application) as server:
+        client = Etcd([str(server.make_url("")).rstrip("/")], None, 30, "machine", "secret")
+        client._token = "old"
+        outcome = contextlib.nullcontext() if accepted == "new" else pytest.raises(EtcdError, match=reason)
+        try:
+            async with contextlib.aclosing(client.watch("/a", 1)) as batches:
+                with outcome:
+                    assert await anext(batches) == ()
+        finally:
+            await client.close()
+    assert tokens == ["old", "new"]
 
 
 async def test_members_are_probed_without_a_token_that_may_have_expired() -> None:
