@@ -44,7 +44,8 @@ _RENEW = "/v3/lease/keepalive"
 _STATUS = "/v3/maintenance/status"
 _WATCH = "/v3/watch"
 _WRITES = ("/v3/kv/txn", "/v3/lease/grant", "/v3/lease/revoke")
-_UNKNOWN_TOKEN = ("permission denied", "invalid auth token", "user name is empty", "auth store is old")
+_NO_CURRENT_TOKEN = ("user name is empty", "auth store is old")
+_UNKNOWN_TOKEN = ("permission denied", "invalid auth token", *_NO_CURRENT_TOKEN)
 """What the end of a watch says when its token is none, outdated, or one that a restarted member has forgotten."""
 FROZEN = (
     "everything on this machine stays as it is; when this is the registry that it shall follow, "
@@ -223,9 +224,8 @@ class Etcd:
         """Whether etcd refused a request because of its token: none, one that it has forgotten, or an outdated one."""
         if not self._username:
             return False
-        text = str(exc)
         return exc.code == e.UNAUTHENTICATED or (
-            exc.code == e.INVALID and ("user name is empty" in text or "auth store is old" in text)
+            exc.code == e.INVALID and any(said in str(exc) for said in _NO_CURRENT_TOKEN)
         )
 
     # -- requests --------------------------------------------------------------------
