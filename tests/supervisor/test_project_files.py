@@ -105,6 +105,19 @@ def test_a_conflict_changes_nothing_until_overwriting_is_allowed(machine: Machin
     assert kept.name in said
 
 
+@pytest.mark.parametrize("edits", [{"a": "2"}, {"deep/b": "2"}, {"deep/b": None}, {"new": "2"}])
+def test_what_a_container_writes_during_a_delivery_stays(machine: Machine, edits: Edits) -> None:
+    def plan_and_write(*listings: Any) -> Any:
+        edit(machine.data, dict.fromkeys(edits, "written"))
+        return plan_merge(*listings)
+
+    planning = mock.patch("flotilla.supervisor.project_files.volume.plan_merge", plan_and_write)
+    with planning, pytest.raises(OSError, match=f"a container has written {min(edits)} just as"):
+        machine.up({**edits, "deep/c": "2"})
+    machine.up(dict.fromkeys(edits) | FIRST, may_go_back=True)
+    assert (read(machine.data), machine.volume.is_written()) == ({**FIRST, **dict.fromkeys(edits, "written")}, True)
+
+
 POSTGRES = {"pg/PG_VERSION": "17", "pg/global/pg_control": "1", "pg/base/1": "1", "pg/postgresql.conf": "1"}
 DATABASES = {**POSTGRES, "app.db": "1", "appendonlydir/1.aof": "1"}
 

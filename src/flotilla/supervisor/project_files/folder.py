@@ -63,6 +63,11 @@ def _make_stamp(path: str, digest: str) -> str:
     return hashlib.sha256(os.fsencode(path) + digest.encode()).hexdigest()[:32]
 
 
+def _identify(found: os.stat_result) -> tuple[int, int, int]:
+    """Return what a write or a replacement changes of a file, and a new mode or owner does not."""
+    return found.st_ino, found.st_mtime_ns, found.st_size
+
+
 def _fill(descriptor: int, path: str, entry: Stat, content: memoryview) -> None:
     write_stamp(descriptor, _HALF_WRITTEN)
     with open(descriptor, "wb", closefd=False) as file:
@@ -77,6 +82,8 @@ def _fill(descriptor: int, path: str, entry: Stat, content: memoryview) -> None:
 class Folder:
     """A folder of this machine, with paths relative to it. All methods raise OSError.
 
+    It replaces and removes only files that are as the last :meth:`scan` has seen them: containers run meanwhile.
+
     :ivar untouched: the files of the last :meth:`scan` whose stamps say that no container has changed them
     """
 
@@ -84,6 +91,7 @@ class Folder:
         self.root = root
         self.untouched: set[str] = set()
         self._digests: dict[str, tuple[tuple[int, int], str, bool]] = {}
+        self._scanned: dict[str, tuple[int, int, int]] = {}
 
     @contextlib.contextmanager
     def _open_parent(self, path: str) -> Iterator[tuple[int, str]]:
@@ -102,7 +110,7 @@ class Folder:
 
         :param mount_points: paths at which the engine makes an empty file or folder, which is left out
         """
-        self.untouched = set()
+        self.untouched, self._scanned = set(), {}
         with self._open_parent("") as (parent, name):
             return dict(self._walk(parent, name, "", known, mount_points))
 
@@ -133,6 +141,7 @@ class Folder:
 
     def _describe(self, parent: int, name: str, path: str, is_known: bool) -> Stat:
         found = os.stat(name, dir_fd=parent, follow_symlinks=False)
+        self._scanned[path] = _identify(found)
         entry = Stat("other", "other", found.st_size, stat.S_IMODE(found.st_mode), found.st_uid, found.st_gid)
         if stat.S_ISDIR(found.st_mode) and (is_known or path.count("/") < DEPTH_MAX):
             return entry._replace(kind=FOLDER, digest="", size=0)
@@ -161,9 +170,15 @@ class Folder:
             self.untouched.add(path)
         return digest
 
+    def _require_as_scanned(self, path: str, found: os.stat_result) -> None:
+        if not stat.S_ISDIR(found.st_mode) and _identify(found) != self._scanned.get(path):
+            raise OSError(f"a container has written {path} just as the project's version arrived: deploy again")
+
     def remove(self, path: str) -> None:
         """Remove a file, a link, or a folder if that is empty."""
         with self._open_parent(path) as (parent, name):
+            if name != _DRAFT:
+                self._require_as_scanned(path, os.lstat(name, dir_fd=parent))
             try:
                 os.unlink(name, dir_fd=parent)
             except IsADirectoryError:
@@ -201,6 +216,7 @@ class Folder:
         """Change a file in place. Containers that mount it alone would go on writing to a replaced one."""
         try:
             with self._open_file(path, os.O_WRONLY) as descriptor:
+                self._require_as_scanned(path, os.fstat(descriptor))
                 _fill(descriptor, path, entry, content)
         except OSError as error:
             if error.errno != errno.ETXTBSY:
@@ -222,4 +238,10 @@ class Folder:
                     _fill(descriptor, path, entry, content)
             if entry.kind != FILE:
                 self.adjust(draft, entry)
+            try:
+                with contextlib.suppress(FileNotFoundError):  # an edit wins over a deletion
+                    self._require_as_scanned(path, os.lstat(name, dir_fd=parent))
+            except OSError:
+                self.remove(draft)
+                raise
             os.rename(_DRAFT, name, src_dir_fd=parent, dst_dir_fd=parent)
