@@ -212,7 +212,7 @@ def count_other_units(records: ClusterRecords, application: str) -> Counter[str]
     """Return by machine how many units that are not an application's are there, or have their data there."""
     units = records.units
     others = (one for name, one in records.targets.items() if name in units and units[name].application != application)
-    return Counter(machine for one in others for machine in {one.machine, one.last_machine})
+    return Counter(machine for one in others for machine in dict.fromkeys((one.machine, one.last_machine)))
 
 
 def count_units(units: Collection[StoredUnit]) -> tuple[int, int]:

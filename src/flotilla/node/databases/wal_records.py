@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator
-from itertools import islice
+from itertools import islice, takewhile
 from typing import NamedTuple
 
 PAGE = 8192
@@ -113,8 +113,9 @@ def read_intact(segments: Iterable[tuple[int, bytes]], first: int, system: int) 
     records = _read_records(segments, first, system)
     while batch := list(islice(records, _BATCH)):
         if not _are_intact(batch):
-            wrong = next(record for record in batch if not _are_intact([record]))
-            yield from (*batch[: batch.index(wrong)], Record(wrong.start, wrong.end))
+            intact = list(takewhile(lambda record: _are_intact([record]), batch))
+            wrong = batch[len(intact)]
+            yield from (*intact, Record(wrong.start, wrong.end))
             return
         yield from batch
 
