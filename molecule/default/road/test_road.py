@@ -24,6 +24,8 @@ from support.road.steps import SECRETS, Road, prepare_road
 from support.road.visitors import DOMAIN, SECONDS
 from support.wait import wait
 
+from flotilla.supervisor.replicas import SWEEP_SECONDS
+
 BACKUP_PORT, BACKUP_PASSWORD = 8000, "password-of-the-backups"
 
 
@@ -56,6 +58,12 @@ def use_production(road: Road, authority: pebble.Authority, target: str) -> None
     road.visitors.tls = ssl.create_default_context(cafile=authority.roots)
 
 
+def list_containers(lab: Lab) -> set[str]:
+    """Return the application's containers on all hosts, each as NAME=STATE."""
+    listed = lab.on_all("docker ps --all --format '{{.Names}}={{.State}}' --filter name=gallery")
+    return {word for text in listed.values() for word in text.split()}
+
+
 @pytest.fixture(scope="module")
 def road(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Road]:
     lab = Lab.of_scenario()
@@ -69,7 +77,9 @@ def road(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Road]:
         made.deploy()
         yield made
         made.flotilla("down")
-        assert set(lab.on_all("docker ps --all --quiet --filter name=gallery").values()) == {""}
+        # A migration that has ended is no unit of a machine that came back, so only the sweep removes it there.
+        assert list_containers(lab) <= {"gallery-migrate-1=exited"}
+        wait("the sweep", 3 * SWEEP_SECONDS, lambda: not list_containers(lab), pause=1)
 
 
 def find_image(road: Road) -> str:
