@@ -5,8 +5,9 @@
 
 etcd, the API, the leader, three agents and the client are real; systemd and docker are played. Each application has
 three services, four replicas, a route and a volume. Figures are the least of some runs, in milliseconds, without the
-start of Python. "client", "fleetd" and "etcd" are processor time, which other load changes little; "wall" needs a quiet
-machine. "read" and "written" count etcd's records, those of watches too.
+start of Python, except for "the program", which is run as users do and counts as the client with all that it starts.
+"client", "fleetd" and "etcd" are processor time, which other load changes little; "wall" needs a quiet machine.
+"read" and "written" count etcd's records, those of watches too.
 "supervisor" is what one machine computes for its rules and its proxy after one change of a replica.
 
 The other applications are copies of the first one's records, which the scheduler assigns and the agents start.
@@ -21,12 +22,15 @@ import itertools
 import json
 import os
 import re
+import resource
+import subprocess
 import sys
 import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -64,6 +68,7 @@ PATHS = ("/overview?addresses=1", "/overview?what_if=1", "/notices", "/units", "
 COLUMNS = ("wall", "client", "fleetd", "etcd", "read", "written")
 #: The kinds of an application's records that no machine and no scheduler would write again.
 COPIED = ("application", "release", "network", "volume", "target", "unit")
+PROGRAM = ROOT / ".venv/bin/flotilla"
 REPLICAS = 4
 RUNS = 3
 
@@ -75,6 +80,7 @@ class Bench:
         self.cluster, self.etcd_pid = cluster, etcd_pid
         self.counts, self.version, self.others = Counter[str](), 0, 0
         self.results: dict[str, dict[str, dict[str, float]]] = {}
+        self.programs = 0.0
         self.originals: list[messages.KV] = []
         self.service_numbers = itertools.count(1000)
         decode, txn = messages.kv_of, Etcd.txn
@@ -94,7 +100,7 @@ class Bench:
         threads = Path(f"/proc/{self.etcd_pid}/task").glob("*/schedstat")
         etcd = sum(int(path.read_text().split()[0]) for path in threads) / 1e6
         client, process = 1000 * time.thread_time(), 1000 * time.process_time()
-        return {"client": client, "fleetd": process - client, "etcd": etcd, **self.counts}
+        return {"client": client + 1000 * self.programs, "fleetd": process - client, "etcd": etcd, **self.counts}
 
     def measure(self, title: str, size: str, work: Callable[[], object], settle: float = 0) -> None:
         """Keep the least of each figure. ``settle`` is the seconds in which the leader finishes what follows."""
@@ -115,6 +121,13 @@ class Bench:
             status = flotilla(words.split())
         assert status == 0 or words == "status", said.getvalue()
 
+    def run_program(self, words: str) -> None:
+        before = resource.getrusage(resource.RUSAGE_CHILDREN)
+        done = subprocess.run([PROGRAM, *words.split()], capture_output=True, text=True, check=False)
+        after = resource.getrusage(resource.RUSAGE_CHILDREN)
+        assert done.returncode == 0, done.stdout + done.stderr
+        self.programs += after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+
     def send(self, method: str, path: str, body: object = None) -> tuple[int, object]:
         headers = {"Content-Type": "application/json", protocol.HEADER: protocol.OURS.text}
         with contextlib.closing(UnixConnection(self.cluster.socket)) as connection:
@@ -127,12 +140,12 @@ class Bench:
         status, answer = self.send("GET", path)
         assert status == 200, answer
 
-    def up(self, name: str = "shop", is_changed: bool = True, times: int = 1) -> None:
+    def up(self, name: str = "shop", is_changed: bool = True, times: int = 1, as_program: bool = False) -> None:
         self.version += is_changed
         more = "\n  ".join(f"more{number}: {{image: 'worker:1'}}" for number in range(3 * (times - 1)))
         text = COMPOSE.replace("NAME", name).replace("VERSION", str(self.version)).replace("MORE", more)
         Path("compose.yaml").write_text(text.replace("REPLICAS", str(2 * times)))
-        self.command("up -d --monitor=0")
+        (self.run_program if as_program else self.command)("up -d --monitor=0")
 
     def deploy_first(self) -> None:
         """Deploy the application and keep its records; then fill its history, as that makes each release dearer."""
@@ -195,6 +208,9 @@ class Bench:
         self.up(times=times)
         self.measure("up, one service changed", size, lambda: self.up(times=times), settle=0.5)
         self.measure("up, unchanged", size, lambda: self.up(is_changed=False, times=times))
+        program = partial(self.up, times=times, as_program=True)
+        self.measure("the program: up, one changed", size, program, settle=0.5)
+        self.measure("the program: up, unchanged", size, partial(program, is_changed=False))
         for words in COMMANDS:
             self.measure(words, size, lambda words=words: self.command(words))
         for path in PATHS:
