@@ -443,6 +443,8 @@ releases:
           a machine that does not answer.
         - fleetd - a watch that etcd refuses for its token is tried again with a new
           one. After a slow answer of etcd, commands failed with ``user name is empty``.
+        - fleetd - when etcd was slow for a second, a machine could carry out a request
+          twice, such as a job's start, or its answer could not be read.
         - flotilla - The hint at ``docker compose down`` is given only for containers
           of docker compose, and traefik gets no warning about networks.
         - flotilla - ``history`` calls a release ``superseded`` whose watch a later
@@ -831,6 +833,7 @@ releases:
       - protocol.yml
       - ranges.yml
       - release-verdict.yml
+      - repeats.yml
       - restored-secrets.yml
       - restored-subnet.yml
       - routes-and-openings.yml

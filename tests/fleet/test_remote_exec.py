@@ -4,6 +4,7 @@
 """Questions to a machine by way of a real etcd; the programs that answer are scripts in PATH."""
 
 import asyncio
+import base64
 import json
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -159,6 +160,49 @@ async def test_what_takes_long_is_not_taken_for_a_machine_that_is_gone(
     (tmp_path / "systemctl").write_text("#!/bin/sh\nsleep 1.5\necho late\nexit 4\n")
     monkeypatch.setattr(remote_exec, "FIRST_ANSWER_SECONDS", 1.0)
     assert await whole(etcd, Request("restart", "u.service")) == Answer("late\n", 4)
+
+
+@pytest.mark.parametrize("kind", ["ask", "answer"])
+async def test_a_write_that_etcd_applies_twice_counts_once(etcd, tmp_path, monkeypatch, kind) -> None:
+    """A slow disk makes the client send a write to the next member, and the first one applies it all the same."""
+    (tmp_path / "systemctl").write_text(f"#!/bin/sh\necho run | tee -a {tmp_path}/runs\n")
+    keys, txn = etcd[1], Etcd.txn
+
+    async def write_twice(self, compares, success):
+        if base64.b64decode(success[0]["requestPut"]["key"]).decode().startswith(keys.all(kind)):
+            await txn(self, compares, success)
+            await asyncio.sleep(0.5)
+            await txn(self, compares, success)
+            return await asyncio.sleep(0.5)
+        return await txn(self, compares, success)
+
+    monkeypatch.setattr(Etcd, "txn", write_twice)
+    assert await whole(etcd, Request("start", "u.service")) == Answer("run\n", 0)
+    assert (tmp_path / "runs").read_text() == "run\n"
+
+
+async def test_a_request_is_not_served_again_after_a_broken_watch(etcd, tmp_path, monkeypatch) -> None:
+    (tmp_path / "systemctl").write_text(f"#!/bin/sh\necho run >>{tmp_path}/runs\n")
+    (client, keys), other, breaks = etcd, "b" * 32, asyncio.Queue()
+
+    async def break_off(*_arguments):
+        breaks.put_nowait(None)
+        raise EtcdError("etcd broke the watch")
+        yield
+
+    record = {"what": "start", "unit": "u.service", "lease": "0"}
+    await client.txn([], [op_put(keys.request(other, "1"), json.dumps(record))])
+    monkeypatch.setattr(client, "watch", break_off)
+    executor = asyncio.create_task(Executor(client, keys, other).run())
+    try:
+        async with asyncio.timeout(30):
+            while len((await client.prefix(keys.answer(other, "1"))).kvs) < 2:
+                await breaks.get()
+            for _break in range(breaks.qsize() + 4):
+                await breaks.get()
+    finally:
+        await cancel_and_wait(executor)
+    assert (tmp_path / "runs").read_text() == "run\n"
 
 
 async def test_garbage_questions_are_survived(etcd: tuple[Etcd, Keys]) -> None:

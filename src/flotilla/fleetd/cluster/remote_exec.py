@@ -6,6 +6,7 @@
 Machines reach each other through etcd anyway, with mutual TLS and nothing more to open. The client writes
 ``ask/<machine>/<id>`` under a short lease; the machine answers in ``answer/<machine>/<id>/<number>`` under the same
 lease. When the client goes away, the lease ends, and with it request, answer, and whatever was still running for it.
+etcd may apply a write twice, as one that is not answered in time goes to the next member: both ends ignore repeats.
 
 A journal is asked for with the same :class:`Request`, and comes as a stream: see ``fleetd/streams``.
 """
@@ -221,7 +222,8 @@ class Executor:
         self.keys = keys
         self.machine_id = machine_id
         self.prefix = keys.request(machine_id)
-        self._running: dict[str, asyncio.Task[None]] = {}
+        self._taken: dict[str, asyncio.Task[None]] = {}
+        """By their keys, the requests that etcd has, answered or not."""
         self._usage_limit = RateLimit(USAGE_BURST, USAGE_RATE)
 
     async def run(self) -> None:
@@ -230,6 +232,8 @@ class Executor:
         while True:
             try:
                 listing = await self.etcd.prefix(self.prefix)
+                for key in self._taken.keys() - {kv.key for kv in listing.kvs}:
+                    self._taken.pop(key).cancel()
                 for kv in listing.kvs:
                     self._take(kv)
                 delay = 0.2
@@ -237,16 +241,15 @@ class Executor:
                     for change in batch:
                         if change.kv is not None:
                             self._take(change.kv)
-                        elif task := self._running.get(change.key):
+                        elif task := self._taken.pop(change.key, None):
                             task.cancel()
             except e.EtcdError as exc:
                 log.debug("cannot watch for requests: %s", exc)
                 delay = await e.backoff(delay)
 
     def _take(self, kv: e.KV) -> None:
-        if kv.key not in self._running:
-            task = self._running[kv.key] = asyncio.create_task(self._serve(kv))
-            task.add_done_callback(lambda _task: self._running.pop(kv.key, None))
+        if kv.key not in self._taken:
+            self._taken[kv.key] = asyncio.create_task(self._serve(kv))
 
     async def _serve(self, kv: e.KV) -> None:
         number = kv.key.removeprefix(self.prefix)
@@ -453,12 +456,13 @@ async def _await_batch(batches: Batches, sender: str) -> tuple[e.WatchEvent, ...
 
 
 async def _read_answers(batches: Batches, machine_id: str) -> AsyncIterator[Answer]:
-    first = True
+    seen = set[tuple[str, bytes]]()
     while True:
-        batch = await (_await_batch(batches, f"machine {machine_id}") if first else anext(batches))
+        batch = await (anext(batches) if seen else _await_batch(batches, f"machine {machine_id}"))
         for change in batch:
-            if change.kv is None:
+            # with the value, as a fleetd that has been restarted numbers its pieces anew
+            if change.kv is None or (change.key, change.kv.value) in seen:
                 continue
-            first = False
+            seen.add((change.key, change.kv.value))
             record = json.loads(change.kv.value)
             yield Answer(str(record.get("text", "")), record.get("code"))
