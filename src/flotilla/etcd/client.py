@@ -30,6 +30,7 @@ from . import messages as e
 from . import streams
 from .cluster import Cluster
 from .messages import Json
+from .repeats import find_applied
 
 __all__ = ["FROZEN", "Etcd", "backoff", "nearest_first"]
 
@@ -319,8 +320,8 @@ class Etcd:
         if self.cluster.unsure and path in _WRITES:
             await self.confirm()
 
-    async def _call(self, path: str, body: Json, *, linearizable: bool = True) -> Json:
-        """Ask the endpoints in turn until one answers; raises :class:`Unreachable` with the last reason."""
+    async def _call(self, path: str, body: Json, *, linearizable: bool = True, tried: list[str] | None = None) -> Json:
+        """Ask the endpoints in turn until one answers, and add each to ``tried``. Raises :class:`Unreachable`."""
         await self._prepare(path)
         last: e.EtcdError = e.Unreachable("no endpoint")
         order = self._order()
@@ -328,6 +329,8 @@ class Etcd:
         end = time.monotonic() + 2 * self._timeout
         for number, index in enumerate(order):
             endpoint = self._endpoints[index]
+            if tried is not None:
+                tried.append(endpoint)
             # Two calls under way may answer in either order: only what was known when this one was sent binds it.
             known, token = self.cluster.revision, self._token
             seconds = min(self._timeout, max(0.1, end - time.monotonic()) / (len(order) - number))
@@ -356,7 +359,10 @@ class Etcd:
 
     async def call(self, path: str, body: Json) -> Json:
         """Make any call of etcd's JSON gateway, for a client whose answers may be from any revision."""
-        return await self._call(path, body, linearizable=False)
+        answer = await self._call(path, body, linearizable=False, tried=(tried := list[str]()))
+        if path == "/v3/kv/txn" and tried[1:] and not answer.get("succeeded"):  # its compares may be of any kind
+            raise e.Unreachable(f"{tried[0]} did not answer, and may have applied the transaction")
+        return answer
 
     async def get(self, key: str) -> e.KV | None:
         result = await self.range(key)
@@ -393,8 +399,12 @@ class Etcd:
         return e.RangeResult(result.revision, tuple(kvs))
 
     async def txn(self, compares: Sequence[Json], success: Sequence[Json]) -> e.TxnResult:
-        body: Json = {"compare": list(compares), "success": list(success)}
-        return e.txn_result_of(await self._call("/v3/kv/txn", body))
+        """Make a transaction. One that a member has applied without answering in time has succeeded."""
+        body, since, tried = {"compare": [*compares], "success": [*success]}, self.cluster.revision, list[str]()
+        result = e.txn_result_of(await self._call("/v3/kv/txn", body, tried=tried))
+        if tried[1:] and not result.succeeded and (revision := await find_applied(self.txn, compares, success, since)):
+            return e.TxnResult(True, revision, (), 0)
+        return result
 
     async def lease_grant(self, ttl: int) -> int:
         answer = await self._call("/v3/lease/grant", {"TTL": str(ttl)}, linearizable=False)
