@@ -445,6 +445,8 @@ releases:
           one. After a slow answer of etcd, commands failed with ``user name is empty``.
         - fleetd - when etcd was slow for a second, a machine could carry out a request
           twice, such as a job's start, or its answer could not be read.
+        - fleetd - when etcd was slow for a second, a write that it had stored could
+          count as refused, or a migration could run twice.
         - flotilla - The hint at ``docker compose down`` is given only for containers
           of docker compose, and traefik gets no warning about networks.
         - flotilla - ``history`` calls a release ``superseded`` whose watch a later
@@ -833,6 +835,7 @@ releases:
       - protocol.yml
       - ranges.yml
       - release-verdict.yml
+      - repeats.yml
       - repeats.yml
       - restored-secrets.yml
       - restored-subnet.yml

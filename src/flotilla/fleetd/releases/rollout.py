@@ -468,7 +468,8 @@ class Phase:
         for start in range(0, len(changed), WRITE_UNITS):
             batch = changed[start : start + WRITE_UNITS]
             targets = [exits[one.name] for one in batch if one.name in exits]
-            revision = await self._guarded([*(self._operation(one, claims) for one in batch), *targets])
+            operations = [*(self._operation(one, claims) for one in batch), *targets]
+            revision = await self._guarded(operations, started.intersection(one.name for one in batch))
             # etcd makes no revision for the removal of a key that is gone already
             while self._leader.revision < revision and not self._is_stored(batch):
                 await self._leader.changed_since(self._leader.revision)
@@ -565,11 +566,15 @@ class Phase:
             await asyncio.sleep(1)  # another machine leads, and this one is about to hear of it
         self._application, self._status = application, cast(ReleaseStatus, application.active)
 
-    async def _guarded(self, operations: Sequence[e.Json]) -> int:
-        """Write if this loop leads and this phase is not over; returns etcd's revision."""
-        key = self._store.keys.application(self._name)
+    async def _guarded(self, operations: Sequence[e.Json], migrations: Collection[str] = ()) -> int:
+        """Write if this loop leads and this phase is not over; returns etcd's revision.
+
+        :param migrations: units that would run again if etcd applied the write a second time
+        """
+        key, once = self._store.keys.application(self._name), [*map(self._store.keys.unit, migrations)]
         while True:
             guards = [self._leader.guard, e.if_mod(key, self._application.revision)]
+            guards += [e.if_mod(unit, self._leader.records.mod(unit)) for unit in once]
             if (result := await self._store.etcd.txn(guards, operations)).succeeded:
                 return result.revision
             await self._reread()
