@@ -13,6 +13,7 @@ async def clients(etcd_process):
     """One for the transaction, with two ways to etcd, and one for everybody else."""
     url = etcd_process.url
     own, other = Etcd([url, url.replace("127.0.0.1", "localhost")]), Etcd([url])
+    await own.confirm()  # else this would be its first request, and not the transaction
     yield own, other
     await own.close()
     await other.close()
