@@ -27,6 +27,9 @@ from flotilla.fleetd.etcd_gateway.server import Server
 from flotilla.messages.gateway_handover import USERS_FILE
 from flotilla.supervisor.network import gateway_unit
 
+#: Bytes a second. At the real rate, which writes are refused depends on how long the earlier ones took.
+NO_REFILL = 0.001
+
 
 class Client:
     def __init__(self, url: str, etcdctl: Path) -> None:
@@ -151,11 +154,13 @@ def test_an_application_cannot_fill_etcd(clients: list[Client], monkeypatch: pyt
     one.ctl("del", "a")
     wait("room", 10, lambda: "header" in one.post("kv/put", key=b64("c"), value=b64(value)))
     monkeypatch.setattr(gateway, "QUOTA", 2**30)
+    monkeypatch.setattr(gateway, "RATE", NO_REFILL)
     answers = [other.post("kv/put", key=b64("c"), value=b64(value)) for _ in range(30)]
-    assert ("header" in answers[0], answers[-1].get("message")) == (True, "etcdserver: too many requests")
+    assert [answer.get("message") for answer in answers] == [None] * 21 + ["etcdserver: too many requests"] * 9
 
 
-def test_small_requests_for_much_work_are_bounded(clients: list[Client]) -> None:
+def test_small_requests_for_much_work_are_bounded(clients: list[Client], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(gateway, "RATE", NO_REFILL)
     one, everything = clients[0], {"request_range": {"key": b64("\0"), "range_end": b64("\0")}}
     assert (
         "too many operations"
@@ -164,7 +169,7 @@ def test_small_requests_for_much_work_are_bounded(clients: list[Client]) -> None
     assert "too long" in one.post("lease/grant", TTL=8 * 86400)["message"]
     one.ctl("put", "a", "b")
     answers = [one.post("kv/put", key=b64("a"), ignore_value=True) for _ in range(6)]
-    assert ("header" in answers[0], answers[-1].get("message")) == (True, "etcdserver: too many requests")
+    assert [answer.get("message") for answer in answers] == [None] * 4 + ["etcdserver: too many requests"] * 2
 
 
 async def test_a_watch_ends_when_the_machine_replaces_its_client(etcd_process: EtcdProcess) -> None:
