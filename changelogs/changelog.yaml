@@ -836,7 +836,6 @@ releases:
       - ranges.yml
       - release-verdict.yml
       - repeats.yml
-      - repeats.yml
       - restored-secrets.yml
       - restored-subnet.yml
       - routes-and-openings.yml
