@@ -477,6 +477,9 @@ releases:
         - logs - a line of over 16 KiB, which docker stores in pieces, is one line.
         - network - VLAN tags, IP options and false claims to the gateway are also
           dropped between two containers that have both just started.
+        - network - with podman, on a machine without udev such as one in LXC, containers
+          no longer lose names and routes for some seconds when another container
+          starts or stops.
         - network, docker - a VPN's route ``0.0.0.0/1`` no longer stops ``site.yml``,
           nor does a wider route such as ``10.0.0.0/8`` on a running cluster. A route
           within the network's ranges is only warned of on a machine that has joined.
@@ -797,6 +800,7 @@ releases:
       - any-second.yml
       - backups.yml
       - bench-postgres.yml
+      - bridge-address.yml
       - cheaper-requests.yml
       - cluster-and-units.yml
       - compose-network-drain.yml
@@ -852,4 +856,4 @@ releases:
       - waiting-moves.yml
       - watch-token.yml
       - wiped-subvolume.yml
-    release_date: '2027-01-09'
+    release_date: '2027-01-10'

@@ -16,6 +16,7 @@ from typing import NamedTuple
 from ...common.network import ADMIT_OUT, BRIDGE, MESH, PORTS_LINK, NetworkSettings
 from ...common.reserved_ports import VRRP_GROUP
 from . import firewall, rules
+from .bridge import Bridge
 from .system import CommandError, run, succeeds
 from .view import View
 
@@ -180,7 +181,7 @@ class Kernel:
     """The rules of one machine."""
 
     def __init__(self, settings: NetworkSettings) -> None:
-        self._settings, self._loader = settings, Loader()
+        self._settings, self._loader, self._bridge = settings, Loader(), Bridge()
         self.forget = self._loader.forget
 
     async def prepare(self) -> None:
@@ -198,7 +199,9 @@ class Kernel:
 
     async def load(self, view: View, ports: Sequence[rules.BridgePort]) -> bool:
         """Load what has changed of the rules; returns whether anything has. Raises OSError."""
-        return await self._loader.load(rules.build_tables(view, ports))
+        has_changed = await self._loader.load(rules.build_tables(view, ports))
+        await self._bridge.pin_address()  # here, as a replica counts as up only after its rules
+        return has_changed
 
 
 async def remove(settings: NetworkSettings) -> None:
