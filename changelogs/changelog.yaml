@@ -441,6 +441,10 @@ releases:
           The notice of an unhealthy replica names commands of ``flotilla``.
         - fleetd - An answer that etcd refuses is logged, and no longer reported as
           a machine that does not answer.
+        - fleetd - a restart, such as that by ``site.yml``, no longer waits for work
+          on volumes or an open request. After a minute of that the machine counted
+          as lost, and its services were moved. The fleetd of 5.0.0 still waits, so
+          upgrade while no backup or move runs.
         - fleetd - a watch that etcd refuses for its token is tried again with a new
           one. After a slow answer of etcd, commands failed with ``user name is empty``.
         - fleetd - when etcd was slow for a second, a machine could carry out a request
@@ -837,6 +841,7 @@ releases:
       - project-file-pieces.yml
       - promises.yml
       - protocol.yml
+      - quick-end.yml
       - ranges.yml
       - release-verdict.yml
       - repeats.yml

@@ -5,9 +5,12 @@
 
 import asyncio
 import os
+from contextlib import aclosing
 
 import pytest
+from support.wait import wait_async
 
+from flotilla.fleetd.cluster import remote_exec
 from flotilla.fleetd.streams.processes import start_process
 from flotilla.runtime.child_process import start_child
 from flotilla.runtime.socket_run import run_on_socket
@@ -34,6 +37,31 @@ async def test_no_socket_stays_open_after_a_failure_or_a_kill():
         assert await process.output.readline() == b"y\n"
     await asyncio.sleep(0.1)
     assert len(os.listdir("/proc/self/fd")) <= before
+
+
+async def leave_a_stream(words):
+    async with start_process(words) as process:
+        await process.output.readline()
+
+
+async def leave_a_request(_words):
+    async with aclosing(remote_exec.run(remote_exec.Request("machine", ""), data=b"{}")) as answers:
+        await anext(answers)
+
+
+@pytest.mark.parametrize("leave", [leave_a_stream, leave_a_request])
+async def test_a_unit_that_outlasts_its_starter_is_neither_awaited_nor_disturbed(tmp_path, monkeypatch, leave):
+    """As with ``systemd-run --pipe``, another process has the streams. A restart of fleetd must not wait for it."""
+    go, done = tmp_path / "go", tmp_path / "done"
+    unit = f"echo begun; until test -e {go}; do sleep 0.1; done; seq 500000 && seq 500000 >&2 && touch {done}"
+    words, before = ["sh", "-c", f"({unit}) & wait"], len(os.listdir("/proc/self/fd"))
+    monkeypatch.setattr(remote_exec, "command", lambda *_arguments: words)
+    try:
+        async with asyncio.timeout(20):
+            await leave(words)
+    finally:
+        go.touch()
+    await wait_async("the unit's end", 20, lambda: done.exists() and len(os.listdir("/proc/self/fd")) <= before)
 
 
 async def test_the_supervisor_gets_the_output_or_the_errors_of_a_unit(tmp_path, monkeypatch):

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Starts a program whose standard streams are sockets.
+"""Starts and ends a program whose standard streams are sockets.
 
 ``systemd-run --pipe`` passes its streams through D-Bus, which Fedora's SELinux policy lets use a service's sockets, but
 not its pipes. ``socket_run`` is for programs that do not load asyncio.
@@ -13,7 +13,19 @@ import asyncio
 import socket
 from asyncio.subprocess import DEVNULL, STDOUT, Process
 from collections.abc import Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+
+
+class _Output(asyncio.StreamReader):
+    """What a program writes."""
+
+    transport: asyncio.ReadTransport
+
+    def discard(self) -> None:
+        """End here. What still comes is dropped, until the other end closes."""
+        self.transport.set_protocol(asyncio.Protocol())
+        self.transport.resume_reading()
+        self.feed_eof()
 
 
 async def start_child(
@@ -28,9 +40,11 @@ async def start_child(
     with ExitStack() as their_ends:
 
         async def open_output() -> tuple[asyncio.StreamReader, int]:
-            (ours, theirs), reader = socket.socketpair(), asyncio.StreamReader(limit)
+            (ours, theirs), reader = socket.socketpair(), _Output(limit)
             their_ends.enter_context(theirs)
-            await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), ours)
+            reader.transport, _protocol = await loop.connect_read_pipe(
+                lambda: asyncio.StreamReaderProtocol(reader), ours
+            )
             return reader, theirs.fileno()
 
         async def open_input() -> tuple[asyncio.WriteTransport, int]:
@@ -46,3 +60,19 @@ async def start_child(
     process.stdin = asyncio.StreamWriter(to_input, protocol, None, loop) if to_input else None
     process.stdout, process.stderr = output, errors
     return process
+
+
+async def end_child(process: Process) -> None:
+    """Kill a process of :func:`start_child` if it still runs, and return when it has ended.
+
+    The end of its output is not awaited: a unit of ``systemd-run --pipe`` goes on, and may hold that for hours.
+    """
+    if process.returncode is None:
+        with suppress(ProcessLookupError):  # it has ended just now
+            process.kill()
+    if process.stdin and not process.stdin.is_closing():
+        process.stdin.transport.abort()
+    for output in (process.stdout, process.stderr):
+        if isinstance(output, _Output):
+            output.discard()
+    await process.wait()

@@ -48,7 +48,7 @@ from ...messages.machine_calls import (
     encode_request,
 )
 from ...messages.machine_requests import MachineReport, MachineRequest
-from ...runtime.child_process import start_child
+from ...runtime.child_process import end_child, start_child
 from ...runtime.rate_limit import RateLimit
 from ...runtime.tasks import cancel_and_wait
 from ...store.files import Cipher, FileError, FileStore
@@ -387,13 +387,7 @@ async def run(request: Request, service: str = "", data: bytes = b"") -> AsyncGe
         said, code = await errors if errors else b"", await process.wait()
         yield Answer(decoder.decode(said[-CHUNK:] if code else b"", final=True), code)
     finally:
-        if process.returncode is None:
-            # it may have ended just now
-            with suppress(ProcessLookupError):
-                process.kill()
-            while await process.stdout.read(CHUNK):  # it is closed when it has been read to its end
-                pass
-            await process.wait()
+        await end_child(process)
 
 
 async def execute(client: e.Etcd, keys: Keys, machine_id: str, request: Request) -> AsyncIterator[Answer]:

@@ -8,12 +8,12 @@ from __future__ import annotations
 import asyncio
 import secrets
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from typing import NamedTuple
 
 from ...common.layout import installed
 from ...messages import stream_calls as calls
-from ...runtime.child_process import start_child
+from ...runtime.child_process import end_child, start_child
 from ...runtime.link import Channel, pass_input, run_beside, send_output
 from ...runtime.tasks import cancel_and_wait
 
@@ -37,15 +37,7 @@ async def start_process(words: Sequence[str], has_input: bool = False) -> AsyncI
     try:
         yield Process(process.pid, process.stdin, process.stdout, process.stderr, process.wait)
     finally:
-        if process.returncode is None:
-            with suppress(ProcessLookupError):  # it has ended just now
-                process.kill()
-        if process.stdin and not process.stdin.is_closing():
-            process.stdin.transport.abort()
-        for pipe in (process.stdout, process.stderr):  # each is closed when it has been read to its end
-            while await pipe.read(calls.CHUNK):
-                pass
-        await process.wait()
+        await end_child(process)
 
 
 async def _stop_unit(unit: str) -> None:
