@@ -133,11 +133,15 @@ class LogArchives:
             if not (record.backup and is_archived(deployment)) or record.backup.local_to or record.has_new_target:
                 await self._end(name, known, deployment, record)
                 return
+            unspooled = None
             try:
                 holder, number = await spool_log(self._worker, name)
-            finally:  # what has been received goes to the target in any case
-                if record.backup.log or BACKUP in record.windows:
-                    await self._send(deployment, record.backup, known, holder, number, now)
+            except WorkError as error:  # what has been received goes to the target all the same
+                unspooled = error
+            if record.backup.log or BACKUP in record.windows:
+                await self._send(deployment, record.backup, known, holder, number, now)
+            if unspooled:
+                raise unspooled
         except WorkError as error:
             known.facts, failure = None, f"the log of its database does not get to its backup target: {error}"
         windows = known.list_windows(0 if failure else number)
