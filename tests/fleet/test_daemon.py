@@ -20,6 +20,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from support import debian
+from support.commands import ROOT
 
 from flotilla.common.config import Config, load
 from flotilla.fleetd import daemon, main
@@ -31,6 +33,26 @@ import sys
 from flotilla.fleetd import daemon, main
 daemon.read_machine_id = lambda: "a" * 32
 sys.exit(main.main(["-config", sys.argv[1]]))
+"""
+HOLD_REQUESTS = """
+import asyncio
+from flotilla.fleetd import daemon
+from flotilla.fleetd.api import app
+async def hold(_request):
+    print("held", flush=True)
+    await asyncio.Event().wait()
+app._get_version, daemon.EXIT_SECONDS = hold, 40
+"""
+HOLD_THE_END = """
+import asyncio, time
+from flotilla.fleetd import daemon
+async def hold(_self):
+    try:
+        print("held", flush=True)
+        await asyncio.Event().wait()
+    finally:
+        {}
+daemon.RoomCheck.run, daemon.EXIT_SECONDS = hold, 1
 """
 
 
@@ -52,20 +74,24 @@ def settings(tmp_path: Path) -> Path:
 
 
 @contextlib.contextmanager
-def started(settings: Path, before: str = "", fds: tuple[int, ...] = ()) -> Iterator[subprocess.Popen[str]]:
+def started(
+    settings: Path, before: str = "", fds: tuple[int, ...] = (), python: str = sys.executable
+) -> Iterator[subprocess.Popen[str]]:
     """A fleetd with these settings that does something ``before`` it begins."""
     bus = f"unix:path={settings.parent}/none"
-    environment = {**os.environ, "DBUS_SYSTEM_BUS_ADDRESS": bus, "PYTHONPATH": os.pathsep.join(sys.path)}
+    environment = {**os.environ, "DBUS_SYSTEM_BUS_ADDRESS": bus, "PYTHONPATH": str(ROOT / "src")}
     with subprocess.Popen(
-        [sys.executable, "-c", before + ALONE, str(settings)],
+        [python, "-c", before + ALONE, str(settings)],
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
         env=environment,
         pass_fds=fds,
     ) as process:
-        yield process
-        process.kill()
+        try:
+            yield process
+        finally:
+            process.kill()
 
 
 @pytest.fixture
@@ -103,6 +129,39 @@ def test_signals_that_do_not_end_fleetd(fleetd: subprocess.Popen[str], settings:
     assert units["u.service"]["held"]["job"] == "loaded"
     fleetd.send_signal(signal.SIGTERM)
     assert fleetd.wait(20) == 0
+
+
+@pytest.mark.parametrize("python", [sys.executable, pytest.param("/usr/bin/python3", marks=pytest.mark.root)])
+def test_an_open_request_does_not_hold_up_the_end(settings: Path, python: str) -> None:
+    """Debian 12's aiohttp would wait for it as long as a restart may take, and the machine would count as lost."""
+    if python != sys.executable:
+        debian.install("python3-aiohttp", "python3-cryptography", "python3-dbus-fast")
+    with started(settings, HOLD_REQUESTS, python=python) as process, socket.socket(socket.AF_UNIX) as client:
+        assert process.stdout is not None
+        next(line for line in process.stdout if "cannot connect to the D-Bus system bus" in line)
+        client.connect(str(settings.parent / "socket"))
+        client.sendall(b"GET /fleet/v1/version HTTP/1.1\r\nHost: fleet\r\n\r\n")
+        next(line for line in process.stdout if line == "held\n")
+        process.terminate()
+        assert process.wait(60) == 0
+
+
+@pytest.mark.parametrize(
+    "work",
+    [
+        "await asyncio.sleep(3600)",
+        "time.sleep(3600)",
+        "asyncio.get_running_loop().run_in_executor(None, time.sleep, 3600)",
+    ],
+    ids=["task", "loop", "thread"],
+)
+def test_work_that_goes_on_does_not_hold_up_the_end(settings: Path, work: str) -> None:
+    with started(settings, HOLD_THE_END.format(work)) as process:
+        assert process.stdout is not None
+        next(line for line in process.stdout if line == "held\n")
+        process.terminate()
+        assert process.wait(40) == 1, "after a failure systemd has fleetd --fence look at the lease"
+        assert "has not ended within 1 s" in process.stdout.read()
 
 
 def test_what_stays_broken_is_logged_once(fleetd: subprocess.Popen[str]) -> None:

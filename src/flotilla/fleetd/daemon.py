@@ -17,6 +17,7 @@ import signal
 import socket
 import ssl
 import subprocess
+import threading
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 from typing import Any
@@ -81,6 +82,9 @@ from .tls import Certificates
 log = logging.getLogger(__name__)
 
 DRAIN_SECONDS = 240.0
+#: How long the process may take to end. With TimeoutStartSec it fits into the time for which a restart keeps the
+#: machine present: after that its units start elsewhere, and a fleetd that is ending stops none of them here.
+EXIT_SECONDS = 7
 WATCHDOG_LEAST = 3.0  # seconds for which fleetd may not answer systemd, at the least; else what its lease lasts
 NO_SYSTEMD = {SYSTEMD: "has lost its connection to systemd: reboot it"}
 
@@ -153,6 +157,18 @@ def view_of(agent: Agent) -> dict[str, e.Json]:
         }
         for name in sorted({*wanted, *agent.local})
     }
+
+
+def limit_exit() -> None:
+    """End this process with status 1 after ``EXIT_SECONDS``, whatever task or thread it still waits for."""
+
+    def end() -> None:
+        log.error("fleetd has not ended within %d s, and gives up what it waits for", EXIT_SECONDS)
+        os._exit(1)
+
+    timer = threading.Timer(EXIT_SECONDS, end)
+    timer.daemon = True
+    timer.start()
 
 
 class Daemon:
@@ -303,7 +319,8 @@ class Daemon:
         self.presence.tell_faults(NO_SYSTEMD, SYSTEMD)
         self._systemd_lost.set()
 
-    async def run(self) -> None:
+    async def run(self, on_ending: Callable[[], None] = lambda: None) -> None:
+        """Work until a signal says to stop. ``on_ending`` is called as soon as nothing looks after the units."""
         loop = asyncio.get_running_loop()
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._stop.set)
@@ -358,6 +375,7 @@ class Daemon:
                 task.result()
             await self._shut_down()
         finally:
+            on_ending()
             notify("STOPPING=1")
             await cancel_and_wait(*tasks)
             self.cluster_guard.save()
@@ -515,5 +533,5 @@ def run(config: Config, options: argparse.Namespace) -> int:
     else:
         gc.collect()
         gc.freeze()  # what is imported stays: looking through it at each collection is a waste
-        asyncio.run(Daemon(config, Path(options.config)).run())
+        asyncio.run(Daemon(config, Path(options.config)).run(limit_exit))
     return 0

@@ -15,7 +15,6 @@ Where it differs from upstream on purpose is listed in ``tests/fleet/test_contra
 from __future__ import annotations
 
 import asyncio
-import inspect
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, cast
@@ -43,7 +42,7 @@ from .access import Role
 from .access_list import AccessHandlers
 from .answers import ApiError, json_answer
 from .applications import Applications
-from .connections import CONNECTION, Connections, Listener
+from .connections import CONNECTION, IS_SHUTDOWN_BY_RUNNER, SHUTDOWN, Connections, Listener
 from .files import Files
 from .guard import WRITES, Guard, check_rule
 from .handlers import BODY_MAX, Handlers
@@ -312,16 +311,15 @@ class _Runner(web.AppRunner):
 
 
 def make_runner(
-    app: web.Application, connections: Connections | None = None, shutdown_timeout: float = 2.0
+    app: web.Application, connections: Connections | None = None, shutdown_timeout: float = SHUTDOWN
 ) -> web.AppRunner:
     """What serves the application: limits on request lines, headers and connections, no access log.
 
-    ``shutdown_timeout`` is how many seconds ``cleanup()``
-    waits for answers that are being sent.
+    ``shutdown_timeout`` is how many seconds ``cleanup()`` waits for open requests; see also ``SITE_OPTIONS``.
     """
     options: dict[str, Any] = {"max_line_size": LINE_MAX, "max_field_size": LINE_MAX}
-    if "shutdown_timeout" in inspect.signature(web.BaseRunner.__init__).parameters:
-        options["shutdown_timeout"] = shutdown_timeout  # aiohttp 3.9; before it, a site had one
+    if IS_SHUTDOWN_BY_RUNNER:
+        options["shutdown_timeout"] = shutdown_timeout
     http_log = logging.getLogger("flotilla.http")
     http_log.addFilter(_shorten)
     return _Runner(app, connections or Connections(), access_log=None, logger=http_log, **options)

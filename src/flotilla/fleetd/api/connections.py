@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import inspect
 import logging
 import math
 import socket
@@ -33,6 +34,10 @@ HANDSHAKES = 128
 """Clients of a listener with TLS that may be in the middle of their handshakes; more wait in the kernel's queue."""
 HANDSHAKE = 10.0  # seconds that a handshake may take
 LOOK = 5.0  # seconds between two looks at who is silent
+SHUTDOWN = 2.0  # seconds for which a server that ends waits for open requests
+IS_SHUTDOWN_BY_RUNNER = "shutdown_timeout" in inspect.signature(web.BaseRunner.__init__).parameters
+#: What every site needs. Before aiohttp 3.9 it has that limit in place of the runner, and would wait for a minute.
+SITE_OPTIONS: dict[str, Any] = {} if IS_SHUTDOWN_BY_RUNNER else {"shutdown_timeout": SHUTDOWN}
 
 _FULL = (
     b"HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\nConnection: close\r\n"
@@ -218,7 +223,7 @@ class TlsSite(web.BaseSite):
         most: int = HANDSHAKES,
         seconds: float = HANDSHAKE,
     ) -> None:
-        super().__init__(runner, ssl_context=context)
+        super().__init__(runner, ssl_context=context, **SITE_OPTIONS)
         self._address = (host, port)
         self._most = most
         self._seconds = seconds

@@ -18,7 +18,7 @@ from aiohttp import web
 from ...common.config import Config, ConfigError
 from .access import NO_TLS
 from .app import make_runner
-from .connections import TlsSite
+from .connections import SITE_OPTIONS, TlsSite
 
 log = logging.getLogger(__name__)
 
@@ -59,13 +59,10 @@ async def serve(app: web.Application, config: Config, tls: ssl.SSLContext | None
     """Serve on all sockets until the returned runner is cleaned up. Raises ConfigError and OSError."""
     runner = make_runner(app)
     await runner.setup()
-    sockets = _take_passed_sockets()
-    for item in sockets:
+    for item in _take_passed_sockets() or [_bind_own_socket(Path(config.socket))]:
         if item.family != socket.AF_UNIX:
             log.warning("systemd handed over %s: %s", item.getsockname(), NO_TLS)
-        await web.SockSite(runner, item).start()
-    if not sockets:
-        await web.SockSite(runner, _bind_own_socket(Path(config.socket))).start()
+        await web.SockSite(runner, item, **SITE_OPTIONS).start()
     if config.listen and tls:
         await TlsSite(runner, *config.listen, tls).start()
     return runner
