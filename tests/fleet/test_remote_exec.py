@@ -6,11 +6,15 @@
 import asyncio
 import base64
 import json
+import re
+import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
+from support.commands import ROOT
 from support.etcd import EtcdProcess
+from support.wait import wait_async
 
 from flotilla.etcd import Etcd, EtcdError, op_put
 from flotilla.fleetd.api.applications import Applications
@@ -64,7 +68,7 @@ async def test_a_status_is_masked_before_it_leaves_its_machine(tmp_path: Path, m
     monkeypatch.setattr(remote_exec, "CHUNK", 8)
     executor = Executor(None, Keys("/"), ME)
     executor.mask = lambda name, text: asyncio.sleep(0, text.replace("canary/1", f"a secret of {name}"))
-    answers = [answer async for answer in executor._answers(Request("status", "u.service"))]
+    answers = [answer async for answer in executor._answers(Request("status", "u.service"), "1")]
     assert "".join(answer.text for answer in answers) == "Status: its check exits with 1: a secret of u.service\n"
     assert answers[-1].code == 3
 
@@ -98,6 +102,47 @@ async def test_only_the_call_that_sets_a_password_gets_the_secrets(tmp_path, mon
     await client.txn([], [op_put(keys.file("shop/Secrets"), remote_exec.Cipher().seal(File("shop/Secrets", b"{}")))])
     answer = await whole(etcd, Request("machine", "", body=json.dumps(encode_request(MachineRequest.of(call)))))
     assert json.loads(answer.text)["files"] == given
+
+
+NODE = """#!{python}
+import pathlib, sys, time
+from flotilla.node import machine_request as node
+def answer(*_arguments):
+    with open("{folder}/runs", "a", buffering=1) as runs:
+        print("begin", file=runs)
+        while not pathlib.Path("{folder}/go").exists():
+            time.sleep(0.02)
+        print("end", file=runs)
+    return node.MachineReport()
+node.answer, node.RUNNING = answer, pathlib.Path("{folder}/lock")
+node.machine_request(None, [])
+"""
+
+
+@pytest.mark.parametrize(("second", "order"), [("1", "begin end begin end"), ("2", "begin begin end end")])
+async def test_a_request_that_a_new_fleetd_repeats_waits_for_its_first_run(tmp_path, monkeypatch, second, order):
+    (tmp_path / "systemd-run").write_text(NODE.format(python=sys.executable, folder=tmp_path))
+    (tmp_path / "systemd-run").chmod(0o755)
+    (runs := tmp_path / "runs").touch()
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    monkeypatch.setenv("PYTHONPATH", str(ROOT / "src"))
+    request = Request("machine", "", body=json.dumps(encode_request(MachineRequest.of())))
+
+    async def serve(number):
+        return [answer.code async for answer in Executor(None, Keys("/"), ME)._answers(request, number)][-1]
+
+    def has_second_come():
+        waiting = re.search(rf"-> POSIX .*:{(tmp_path / 'lock').stat().st_ino} ", Path("/proc/locks").read_text())
+        return waiting or runs.read_text().count("begin") == 2
+
+    try:
+        tasks = [asyncio.create_task(serve("1"))]
+        await wait_async("the first run", 30, runs.read_text)
+        tasks.append(asyncio.create_task(serve(second)))
+        await wait_async("the second run", 30, has_second_come)
+    finally:
+        (tmp_path / "go").touch()
+    assert (await asyncio.gather(*tasks), runs.read_text().split()) == ([0, 0], order.split())
 
 
 def test_a_journal_is_followed_whatever_boot_the_sandbox_sees() -> None:

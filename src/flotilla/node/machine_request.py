@@ -3,17 +3,19 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """``node machine-request``: answers the calls of a request to this machine, and prints the report as JSON.
 
-fleetd runs it, with ``{"request": MachineRequest, "files": {NAME: TEXT}}`` as its input.
+fleetd runs it, with ``{"request": MachineRequest, "files": {NAME: TEXT}, "id": TEXT}`` as its input.
 """
 
 from __future__ import annotations
 
 import contextlib
+import fcntl
 import io
 import json
 import os
 import socket
 import sys
+import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -23,6 +25,7 @@ from typing import Any, cast
 
 from ..client.session import Session, out
 from ..common import codec
+from ..common.layout import RUNTIME
 from ..messages import data_calls as data
 from ..messages import database_calls as databases
 from ..messages import machine_calls as calls
@@ -39,6 +42,8 @@ from .storage import Storage, is_of_system
 
 #: The end of the name of a container whose application the cluster is taking over.
 REPLACED = ".replaced"
+#: Each request that runs holds the lock of one byte of this empty file, so none leaves a file behind.
+RUNNING = Path(RUNTIME, "requests.lock")
 
 
 @dataclass
@@ -348,14 +353,24 @@ def answer(session: Session, request: MachineRequest, files: Mapping[str, str]) 
     return MachineReport(errors=tuple(context.errors), results=results)
 
 
+@contextlib.contextmanager
+def _run_alone(request_id: str) -> Iterator[None]:
+    """Wait for an earlier run of a request: a fleetd that was restarted repeats those that are still open."""
+    RUNNING.parent.mkdir(parents=True, exist_ok=True)
+    with open(RUNNING, "w", opener=partial(os.open, mode=0o600)) as lock:
+        fcntl.lockf(lock, fcntl.LOCK_EX, 1, zlib.crc32(request_id.encode()))
+        yield
+
+
 def machine_request(session: Session, _arguments: list[str]) -> int:
     try:
         given = json.load(sys.stdin)
         request = calls.decode_request(given["request"])
     except ValueError as error:
         raise CtlError(f"not a request for a machine: {error}") from None
+    alone = _run_alone(given["id"]) if given.get("id") else contextlib.nullcontext()
     # the output is the report alone
-    with contextlib.redirect_stdout(io.StringIO()), contextlib.redirect_stderr(io.StringIO()):
+    with alone, contextlib.redirect_stdout(io.StringIO()), contextlib.redirect_stderr(io.StringIO()):
         report = answer(session, request, given["files"])
     out(json.dumps(codec.encode(report)))
     return 0

@@ -127,9 +127,9 @@ def machine_request(request: Request) -> MachineRequest:
         raise RequestError(f"not a request for a machine: {exc}") from None
 
 
-def _machine_input(request: Request, files: Mapping[str, str]) -> bytes:
-    """Return the input of ``node machine-request``."""
-    return json.dumps({"request": json.loads(request.body), "files": files}).encode()
+def _machine_input(request: Request, files: Mapping[str, str], number: str = "") -> bytes:
+    """Return the input of ``node machine-request``. ``number`` is the id of a request that came through etcd."""
+    return json.dumps({"request": json.loads(request.body), "files": files, "id": number}).encode()
 
 
 def command(request: Request, service: str = "") -> list[str]:
@@ -264,7 +264,7 @@ class Executor:
                 # May take long: an empty piece tells at once that the machine is there.
                 await self._put(number, count, Answer(""), lease)
                 count = 1
-            async with aclosing(self._answers(request)) as answers:
+            async with aclosing(self._answers(request, number)) as answers:
                 async for answer in answers:
                     if request.what == "usage":
                         await asyncio.sleep(self._usage_limit.wait(time.monotonic()))
@@ -278,11 +278,11 @@ class Executor:
             with suppress(e.EtcdError):  # the client that gets no last piece reports that
                 await self._put(number, count, Answer(f"\nits answer did not pass through etcd: {error}\n", 1), lease)
 
-    def _answers(self, request: Request) -> AsyncGenerator[Answer, None]:
+    def _answers(self, request: Request, number: str) -> AsyncGenerator[Answer, None]:
         if request.what == "usage":
             return self._usage()
         if request.what == "machine":
-            return self._machine(request)
+            return self._machine(request, number)
         return self._of_unit(request)
 
     async def _of_unit(self, request: Request) -> AsyncGenerator[Answer, None]:
@@ -324,7 +324,7 @@ class Executor:
                 return MachineReport().with_result(ReadPromise, self.read_promise(application))
         return await _answer_in_fleetd(wanted)
 
-    async def _machine(self, request: Request) -> AsyncGenerator[Answer, None]:
+    async def _machine(self, request: Request, number: str) -> AsyncGenerator[Answer, None]:
         """Run ``node machine-request``. Its input is the request, and the decrypted files that it names."""
         try:
             wanted = machine_request(request)
@@ -348,7 +348,7 @@ class Executor:
             yield Answer(f"{exc}\n", 2)
             return
         texts = {file.name: file.content.decode("utf-8", "replace") for file in files}
-        async with aclosing(run(request, data=_machine_input(request, texts))) as answers:
+        async with aclosing(run(request, data=_machine_input(request, texts, number))) as answers:
             async for answer in answers:
                 yield answer
 
