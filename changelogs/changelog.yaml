@@ -538,6 +538,9 @@ releases:
           the older one.
         - standby - a volume that is emptied no longer overwrites its last full copy,
           which is kept for three days, with a notice.
+        - standby - new volumes are made in the pool. Their services were restarted
+          seconds after the first start, which could leave a database without a health
+          check half initialized.
         - standby, backups - Redis and Valkey without ``appendonly`` save before each
           snapshot, so a copy is as new as its time says. If one cannot, the verdict
           says so.
@@ -837,6 +840,7 @@ releases:
       - pidfd.yml
       - plain-ansible-shutdown.yml
       - plain-words.yml
+      - pooled-from-the-start.yml
       - ports-and-accounts.yml
       - project-file-pieces.yml
       - promises.yml

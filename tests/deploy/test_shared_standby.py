@@ -19,5 +19,5 @@ def test_a_shared_volume_is_refused_if_either_has_a_standby(ours: int, theirs: s
     service = SimpleNamespace(name="db", data=["shared"], standby_seconds=ours, standby=False)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(standby, "list_machine_paths", lambda _service: [])
-        errors, _warnings = standby.judge([service], state)
+        errors, _warnings = standby.judge([service], state, frozenset())
     assert any(error.startswith("blog uses shared too") for error in errors) == bool(ours or theirs)

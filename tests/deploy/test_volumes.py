@@ -49,6 +49,12 @@ def test_data_that_a_machine_has_get_a_record_and_the_units_do_not_depend_on_it(
     assert found.units == service_plan([NOTES]).units
 
 
+@pytest.mark.parametrize("had", [(), ("notes",)])
+def test_a_standby_announces_a_restart_only_for_data_that_exist(had: tuple[str, ...]) -> None:
+    plan = service_plan([{**NOTES, "standby": "1m"}], reports=[report("one"), report("two", volumes=had)])
+    assert (plan.errors, "will restart once" in str(plan.warnings)) == ([], bool(had))
+
+
 def test_the_hint_for_a_volume_on_two_machines_keeps_both() -> None:
     reports = [report(name, volumes=("notes",)) for name in ("aa", "bb")]
     (error,) = service_plan([NOTES], reports=reports).errors

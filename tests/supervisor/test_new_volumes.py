@@ -25,16 +25,21 @@ MOUNTS = (
 SPEC = ReplicaSpec(service="web", name="web", image="", config=ContainerConfig(volumes=MOUNTS), application="shop")
 
 
-@pytest.mark.parametrize("has_backups", [False, True])
-async def test_only_new_plain_volumes_are_moved_and_a_failure_stops_nothing(monkeypatch, has_backups):
+@pytest.mark.parametrize(("has_backups", "standby"), [(False, ""), (True, ""), (False, "StandbySec=60")])
+async def test_only_new_plain_volumes_are_moved_and_a_failure_stops_nothing(
+    tmp_path, monkeypatch, has_backups, standby
+):
+    (tmp_path / "shop-web@1.service").write_text(f"[X-Fleet]\nData=shop_new\n{standby}\n")
+    monkeypatch.setattr(host, "ROOT", "")
+    monkeypatch.setattr(host, "UNIT_FILES", str(tmp_path))
     engine, registry, etcd = mock.AsyncMock(), mock.Mock(keys=Keys("/")), mock.AsyncMock()
     engine.list_volumes.return_value, registry.etcd.return_value = {"shop_old": "shop"}, etcd
     etcd.prefix.return_value.kvs = ["a file"] if has_backups else []
     monkeypatch.setattr(host, "run_outside", run := mock.AsyncMock(side_effect=OSError("no btrfs")))
-    async with new_volumes.NewVolumes(engine, registry).place(SPEC, "id"):
+    async with new_volumes.NewVolumes(engine, registry).place(SPEC, "id", "shop-web@1.service"):
         pass
-    etcd.prefix.assert_called_once_with("/file/shop/Backup", keys_only=True)
-    moved = [("shop", "id", "", "shop_new:/new:nocopy", "shop_site")] if has_backups else []
+    assert etcd.prefix.call_args_list == ([] if standby else [mock.call("/file/shop/Backup", keys_only=True)])
+    moved = [("shop", "id", "", "shop_new:/new:nocopy", "shop_site")] if has_backups or standby else []
     assert [one.args[3:] for one in run.call_args_list] == moved
 
 

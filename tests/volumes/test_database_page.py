@@ -9,6 +9,7 @@ import shlex
 import shutil
 import subprocess
 import tarfile
+import time
 
 from support import conda, docker_compose
 from support import database_page as page
@@ -70,7 +71,10 @@ def test_each_step_of_the_page(shop, lab):
         wait(f"version {number} with its rows", 60, lambda: ask(question) == f"{number}|3", pause=1)
 
     shop.write({"compose.yaml": page.COMPOSE})
+    begun = int(time.time())
     follow(*page.BRING_IN[:2])
+    starts = lab.on_all(f"journalctl -o cat --since=@{begun} -u shop-db@1.service | grep -c '^Started ' || :")
+    assert sum(map(int, starts.values())) == 1, "a stop during its first start leaves a database half made"
     follow(
         "flotilla exec -T db createdb -U shop elsewhere",
         "flotilla exec -T db psql -U shop elsewhere -c 'CREATE TABLE orders AS SELECT generate_series(1, 3)'",

@@ -430,7 +430,7 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
     warnings += [*unknown, *network.out_of_sight(resolved, state), *network.limits(resolved, state)]
     planner = VolumePlanner(resolved, state, known.reports)
     unknown_data, volumes = planner.unknown(), planner.plan()
-    without_standby, of_standby = standby.judge(resolved.services, state)
+    without_standby, of_standby = standby.judge(resolved.services, state, volumes.new)
     without_backup, of_backup = backups.judge(resolved, current)
     return replace(
         plan,

@@ -73,8 +73,8 @@ def errors(deployment: Deployment) -> list[str]:
     ]
 
 
-def judge(services: Sequence[Service], state: ClusterState) -> tuple[list[str], list[str]]:
-    """Return the errors and the warnings of services that have their ``data``, on this cluster."""
+def judge(services: Sequence[Service], state: ClusterState, new: frozenset[str]) -> tuple[list[str], list[str]]:
+    """Return the errors and the warnings of services that have their ``data``, of which ``new`` do not exist yet."""
     own = {name for service in services for name in service.data}
     fenced = [one.name for one in services if one.standby_seconds]
     shared = {
@@ -110,4 +110,4 @@ def judge(services: Sequence[Service], state: ClusterState) -> tuple[list[str], 
         for one in services
         if one.standby_seconds and (paths := [path for path in list_machine_paths(one) if not _USUAL.fullmatch(path)])
     ]
-    return sorted(found), [warning] * bool(fenced and own - had) + staying
+    return sorted(found), [warning] * bool(fenced and own - had - new) + staying

@@ -27,11 +27,16 @@ from .data import find_user
 
 @dataclass
 class VolumePlan:
-    """:ivar records: those to make before the release, and those that get this application as their owner"""
+    """What a release needs of volumes.
+
+    :ivar records: those to make before the release, and those that get this application as their owner
+    :ivar new: the names of the volumes and folders that no machine has yet
+    """
 
     records: list[Volume] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
+    new: frozenset[str] = frozenset()
 
 
 def _units(service: Service) -> list[str]:
@@ -89,7 +94,9 @@ class VolumePlanner:
         if self._reports is not None and not self._state.earlier.description:
             self._warn_of_unused(new)
         errors, warnings = (map(self._state.with_names, some) for some in (self._plan.errors, self._plan.warnings))
-        return VolumePlan(self._plan.records, list(dict.fromkeys(errors)), list(dict.fromkeys(warnings)))
+        return VolumePlan(
+            self._plan.records, list(dict.fromkeys(errors)), list(dict.fromkeys(warnings)), frozenset(new)
+        )
 
     def _find(self, name: str, service: Service, reports: Sequence[MachineReport]) -> None:
         """Make records of data that machines have under a name."""

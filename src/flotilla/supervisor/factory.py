@@ -225,7 +225,7 @@ class Factory:
         return [*await resolve.provide_mounts(spec, self.engine, self._mounting), *of_project]
 
     async def _build_body(self, spec: ReplicaSpec, image: str, unit: str) -> Json:
-        async with self._volumes.place(spec, image) if self._volumes else contextlib.nullcontext():
+        async with self._volumes.place(spec, image, unit) if self._volumes else contextlib.nullcontext():
             mounts = await self._provide_mounts(spec)
         mounts += standby_mount.provide(spec.application, unit)
         if any(one.volume and one.file for one in spec.project_files):

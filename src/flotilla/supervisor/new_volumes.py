@@ -2,7 +2,10 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Has the new volumes of an application with backups lie in the pool. To enter it later, their services must stop."""
+"""Has the new volumes of an application with a standby or backups lie in the pool.
+
+To enter it later their services must stop, and a database that is stopped during its first start stays half made.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +53,7 @@ def pass_on_owners(mounts: Iterable[Mounted]) -> None:
 
 
 class NewVolumes:
-    """No spec says whether its application has backups, as adding them must replace no container."""
+    """No spec says whether its application has a standby or backups, as adding them must replace no container."""
 
     def __init__(self, engine: Engine, registry: Registry) -> None:
         self._engine, self._registry = engine, registry
@@ -71,12 +74,12 @@ class NewVolumes:
         arguments = "--", spec.application, image, spec.config.user or "", *map(_describe, mounts)
         try:
             await host.run_outside(installed().node, "pool-new-volumes", *arguments)
-        except OSError as error:  # they are of use where they are, and backups copy them
+        except OSError as error:  # they are of use where they are, and are copied later
             log.warning("new volumes of %s stay outside the pool: %s", spec.application, error)
 
     @contextlib.asynccontextmanager
-    async def place(self, spec: ReplicaSpec, image: str) -> AsyncIterator[None]:
-        """Move the volumes that the block creates for a spec into the pool. Raises OSError."""
+    async def place(self, spec: ReplicaSpec, image: str, unit: str) -> AsyncIterator[None]:
+        """Move the volumes that the block creates for a unit's spec into the pool. Raises OSError."""
         if not (spec.application and (mounts := list_plain_volumes(spec))):
             yield
             return
@@ -84,7 +87,7 @@ class NewVolumes:
         async with self._locks[spec.application]:
             known = await self._engine.list_volumes()
             new = [one for one in mounts if one.source not in known]
-            is_wanted = bool(new) and await self._has_backups(spec.application)
+            is_wanted = new and (host.read_needs(unit).standby or await self._has_backups(spec.application))
             yield
             if is_wanted:
                 for mount in new:
