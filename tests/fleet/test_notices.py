@@ -326,7 +326,7 @@ async def test_every_machine_shows_the_list_at_a_login(tmp_path: Path, monkeypat
 async def test_a_machine_that_has_never_reached_etcd_says_so_at_a_login(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    rig, clock = NoticeRig(EtcdServer(), tmp_path, A), [notifier.now()]
+    rig, clock = NoticeRig(EtcdServer(), tmp_path, A), [round(notifier.now())]  # a fraction is added inexactly
     monkeypatch.setattr(notifier, "now", lambda: clock[0])
     lease, rig.presence.lease = rig.presence.lease, None
     await rig.notifier.look()
