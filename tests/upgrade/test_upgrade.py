@@ -86,12 +86,16 @@ def make_history(shop, notes, settings):
     shop.describe({"web": WEB, "db": LEDGER}, backup=settings, db={"standby": "10s"})
     shop.flotilla("up", "--monitor=0")
     backups = {"snapshot": (shop, back_up(shop, "snapshot"))}
-    dump = {"db": {"dump": {"/data": "cp /data/word /tmp && tar -C /tmp -c word"}}}
+    dump = {"dump": {"/data": "cp /data/word /tmp && tar -C /tmp -c word"}}
     accepted = ["--accept-loss=protection:db.dump"] if "--accept-loss" in notes.flotilla("up", "--help") else []
-    for method, keys in {"live": dump, "stop": {}}.items():
-        notes.describe(NOTES, backup=settings, **keys)
+    methods = {"live": {"backup": settings, "db": dump}, "stop": {"backup": {**settings, "stop": True}}}
+    for method, keys in methods.items():
+        notes.describe(NOTES, **keys)
         notes.flotilla("up", "--monitor=0", *accepted)
         backups[method] = notes, back_up(notes, method)
+    # the upgrade meets the default method, which is not the same in all versions
+    notes.describe(NOTES, backup=settings)
+    notes.flotilla("up", "--monitor=0")
     for project in (shop, notes):
         project.sh("db", "echo current >/data/word")
     return backups
